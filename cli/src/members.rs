@@ -1,7 +1,5 @@
 //! The commands for members and invitations.
 
-use std::io::{self, Write as _};
-
 use gossipstore_core::id::MemberId;
 use gossipstore_net::{
     ChangeOptions, InviteOptions, LeaveOptions, MemberError, MemberRole, RemoveOptions, RevokeOptions,
@@ -11,6 +9,7 @@ use crate::{
     Result,
     arguments::{MembersCommand, Role},
     member::Member,
+    terminal,
 };
 
 pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<()> {
@@ -20,11 +19,7 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
     let mut output = None;
     match command {
         MembersCommand::Members => {
-            return Ok(writeln!(
-                io::stdout(),
-                "{}",
-                serde_json::to_string_pretty(&members.list())?
-            )?);
+            return Ok(terminal::print(serde_json::to_string_pretty(&members.list())?)?);
         }
         MembersCommand::Invite {
             role,
@@ -41,9 +36,9 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             output = Some(members.invite(options).await?);
         }
         MembersCommand::SetRole { member, role, force } => {
-            members
-                .set_role(id_of(&member)?, role.into(), ChangeOptions { force: force.force })
-                .await?
+            let options = ChangeOptions { force: force.force };
+            let report = members.set_role(id_of(&member)?, role.into(), options).await?;
+            output = Some(serde_json::to_string(&report)?);
         }
         MembersCommand::Remove {
             members: ids,
@@ -51,30 +46,22 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             force,
         } => {
             let ids = ids.split(',').map(id_of).collect::<std::result::Result<_, _>>()?;
-            members
-                .remove(
-                    ids,
-                    RemoveOptions {
-                        purge,
-                        force: force.force,
-                    },
-                )
-                .await?;
+            let options = RemoveOptions {
+                purge,
+                force: force.force,
+            };
+            output = Some(serde_json::to_string(&members.remove(ids, options).await?)?);
         }
         MembersCommand::Revoke {
             id,
             remove_members,
             force,
         } => {
-            members
-                .revoke(
-                    &id,
-                    RevokeOptions {
-                        remove_members,
-                        force: force.force,
-                    },
-                )
-                .await?
+            let options = RevokeOptions {
+                remove_members,
+                force: force.force,
+            };
+            output = Some(serde_json::to_string(&members.revoke(&id, options).await?)?);
         }
         MembersCommand::Leave => {
             members.leave(LeaveOptions::default()).await?;
@@ -90,7 +77,7 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
         MembersCommand::AcceptStrandedWrites => members.accept_stranded_writes().await?,
     }
     member.sync_log().await?;
-    Ok(output.map_or(Ok(()), |invitation| writeln!(io::stdout(), "{invitation}"))?)
+    Ok(output.map_or(Ok(()), terminal::print)?)
 }
 
 impl From<Role> for MemberRole {

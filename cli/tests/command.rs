@@ -220,7 +220,13 @@ async fn a_bot_joins_is_promoted_and_removed() {
         bot("get a", 0).await;
         shell.run(&format!("remove {id}"), 0).await
     };
-    assert!(tokio::join!(replicate, remove).0.contains("was removed"));
+    let (replicated, report) = tokio::join!(replicate, remove);
+    assert!(replicated.contains("was removed"));
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    assert!(
+        report["ended"][0]["uses"] == 10 && report["kept"][0]["public"] == true,
+        "{report}"
+    );
     assert!(bot("get a", 2).await.contains("was removed"));
     assert_eq!(shell.run("get a", 0).await, "2");
 }

@@ -85,7 +85,7 @@ pub use gossipstore_core::{
     roster::MemberError,
 };
 pub use handle::{Exported, Handle, RestoreOptions};
-pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
+pub use member_list::{InvitationInfo, InvitationReport, MemberInfo, MemberList, MemberRole, WaitingInfo};
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};

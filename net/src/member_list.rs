@@ -105,6 +105,28 @@ pub struct InvitationInfo {
     pub public: bool,
 }
 
+/// The effect of a change of members on the invitations.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct InvitationReport {
+    /// The invitations that the change has ended, as they were before it.
+    pub ended: Vec<InvitationInfo>,
+    /// The invitations that still work, also for a removed member who has their links.
+    pub kept: Vec<InvitationInfo>,
+}
+
+impl InvitationReport {
+    /// Compares two states of [`MemberList::invitations`].
+    pub(crate) fn between(mut before: Vec<InvitationInfo>, mut after: Vec<InvitationInfo>) -> Self {
+        before.retain(|earlier| after.iter().all(|later| later.id != earlier.id));
+        after.retain(|invitation| !invitation.expired);
+        Self {
+            ended: before,
+            kept: after,
+        }
+    }
+}
+
 impl MemberList {
     pub(crate) fn of(roster: &Roster, now: Timestamp) -> Self {
         let log = roster.log();

@@ -87,7 +87,8 @@ pub fn open_simulated(
     ));
     let node = SimulatedNode::new(Arc::clone(&replica), system);
     let handle = Handle::new(replica, validated.name);
-    let tasks = select(Box::pin(node.clone().run()), Box::pin(handle.files().maintain()));
+    let upkeep = futures::future::join(handle.files().maintain(), handle.members().readmit_returning());
+    let tasks = select(Box::pin(node.clone().run()), Box::pin(upkeep));
     Ok((node, tasks.map(drop), handle))
 }
 

@@ -83,7 +83,6 @@ it('leaves in one call, and joins again', async () => {
   await expect.poll(() => ada.members.left.map(({ name }) => name)).toEqual(['Ben']);
   expect(await ada.collection('costs').get('last')).toMatchObject({ updatedBy: ben.me });
 
-  await ada.members.remove(ben.me);
   const link = await ada.link();
   await ada.synced();
   const again = await GossipStore.join(link, { account: bens });
@@ -92,6 +91,35 @@ it('leaves in one call, and joins again', async () => {
   await expect.poll(() => ada.members.current.length).toBe(2);
   await failure('NotAllowed', () => ada.leave());
   expect(adas.stores.current).toMatchObject([{ left: false }]);
+});
+
+it('keeps a removed member out of an earlier link, and names the links that end and stay', async () => {
+  const { bens, ada, ben } = await trip();
+  const second = await ada.link({ uses: 10 });
+  await ada.link({ public: true });
+  const { ended, kept } = await ada.members.remove(ben.me);
+  expect([ended, kept]).toMatchObject([[{ uses: 10 }, { uses: 10 }], [{ public: true }]]);
+  expect(ada.members.invitations).toEqual(kept);
+  await ada.synced();
+  await expect.poll(() => ben.status.access).toBe('removed');
+  const again = await GossipStore.join(second, { account: bens });
+  await failure('Removed', () => again.synced());
+  expect(ada.members.current).toHaveLength(1);
+});
+
+it('lets a member back in that has joined again while no admin was online', async () => {
+  const { adas, bens, ada, ben } = await trip();
+  await ben.members.leave();
+  await expect.poll(() => ada.members.left).toHaveLength(1);
+  const link = await ada.link({ role: 'reader' });
+  await ada.set('after', 1);
+  await ada.synced();
+  await ada.close();
+  const again = await GossipStore.join(link, { account: bens });
+  expect(again.status.access).toBe('joining');
+  await GossipStore.open('trip', { account: adas });
+  await again.synced();
+  expect([again.me, again.status.access, await again.get('after')]).toEqual([ben.me, 'reader', 1]);
 });
 
 it('leaves on a new device, where the members have not arrived yet', async () => {

@@ -290,8 +290,6 @@ it('lets a member leave once its writes have a copy, and come back only by an ad
   expect([await ada.get('last'), ada.members.current.length]).toEqual([1, 1]);
 
   await join(await ada.link({ role: 'reader', withoutRelays: true }), { name: ben.name });
-  await untilAccess(ben, 'waiting');
-  await ada.members.setRole(ben.me, 'reader');
   await untilAccess(ben, 'reader');
 });
 

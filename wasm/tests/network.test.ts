@@ -39,7 +39,7 @@ describe('a simulated network', () => {
   it.each(['removed', 'left'])('settles beside a member whose access is %s', async (access) => {
     const { network, ada, ben, cy } = await open();
     await network.settle();
-    await network.run(access === 'left' ? ben.members.leave() : ada.members.remove(ben.me));
+    await network.run<unknown>(access === 'left' ? ben.members.leave() : ada.members.remove(ben.me));
     await network.settle();
     await ada.set('lunch', 'soup');
     await network.settle();

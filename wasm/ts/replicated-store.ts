@@ -28,7 +28,7 @@ export type { InsertOptions, NewRow, Row, RowChanges, RowConflict } from './rows
 export type { Invitation, JoinOptions } from './stores/membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './stores/membership/link.js';
 export type { LinkPreview } from './stores/membership/link-preview.js';
-export type { Member, Members, OpenInvitation, WaitingMember } from './stores/membership/members.js';
+export type { InvitationReport, Member, Members, OpenInvitation, WaitingMember } from './stores/membership/members.js';
 export type { StoreEventMap } from './stores/store/events.js';
 export type { LeaveOptions } from './stores/store/leave.js';
 export { GossipStore } from './stores/store/store.js';

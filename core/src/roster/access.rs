@@ -5,7 +5,8 @@ use alloc::sync::Arc;
 use super::{Roster, RosterOutput};
 use crate::{
     membership::{
-        Column, DecryptionKeys, Enrollment, Identity, KeyPair, Log, Membership, Operation, Refusal, Role, Ticket, Value,
+        Column, DecryptionKeys, Enrollment, Identity, KeyPair, Log, Member, Membership, Operation, Refusal, Role,
+        Ticket, Value,
     },
     replica::{Input, Rights},
     time::Timestamp,
@@ -15,7 +16,7 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
     /// No relay and no member has accepted it yet. If its invitation is for a writer, its writes
-    /// stay local until then.
+    /// stay local until then. After it has left, only a device of an admin can accept it again.
     Joining,
     /// It has no enrollment, until an admin accepts it. Its writes stay local as for `Joining`.
     Waiting,
@@ -253,6 +254,7 @@ impl Roster {
             _ if self.log.role(&me).is_some() => Access::SignedOut,
             (_, None) if self.is_visitor() => Access::Granted(Role::Reader),
             _ if may_be_attested || self.log.operations().is_empty() => Access::Joining,
+            _ if self.log.member(&me).is_some_and(Member::is_returning) => Access::Joining,
             _ if waiting().next().is_some() => Access::Waiting,
             _ if self.log.member(&me).is_some() => Access::Left,
             _ if self.record.is_removed || join.is_none_or(is_named_removed) => Access::Removed,

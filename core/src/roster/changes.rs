@@ -17,6 +17,8 @@ use crate::{
 pub enum Change {
     /// Gives a member a role, or accepts one that waits.
     SetRole(MemberId, Role),
+    /// Lets a member in that has left and has joined again, with the role of its new invitation.
+    Readmit(MemberId),
     /// Removes members, or newcomers that wait.
     Remove(Vec<MemberId>),
     /// The same. Admins among them are removed with all members that they have invited.
@@ -122,8 +124,25 @@ impl Roster {
         let operations = self.operations_for(change, packs, now)?;
         match change {
             Change::LockOut(authority) => self.decide_lock_out(authority, &operations, now),
+            Change::Leave => {
+                // Otherwise the device would come back at once, by a ticket that it has not used.
+                self.record.is_ticket_spent |= self
+                    .claim
+                    .as_ref()
+                    .is_some_and(|claim| !self.log.contains(&claim.join.id));
+                self.decide(&operations, now)
+            }
             _ => self.decide(&operations, now),
         }
+    }
+
+    /// Returns the members to which this one may apply [`Change::Readmit`].
+    pub fn returning(&self) -> Vec<MemberId> {
+        let members = self.log.members().iter();
+        members
+            .filter(|member| member.is_returning() && self.check_above(&member.identity).is_ok())
+            .map(|member| MemberId::of(&member.identity))
+            .collect()
     }
 
     /// Checks that this member may change or remove another.
@@ -184,6 +203,12 @@ impl Roster {
             }
             _ if self.check_admin().is_err() => return Err(MemberError::NotAnAdmin),
             Change::SetRole(id, role) => edit.set_role(&self.check_role(*id, *role)?, *role),
+            Change::Readmit(id) => {
+                let member = log
+                    .member(&self.find_below(*id)?)
+                    .filter(|member| member.is_returning());
+                edit.readmit(member.ok_or(MemberError::NotPresent)?);
+            }
             Change::Remove(ids) | Change::Purge(ids) => {
                 let members: Vec<_> = ids.iter().map(|id| self.find_below(*id)).collect::<Result<_, _>>()?;
                 edit.remove(&members, matches!(change, Change::Purge(_)));
@@ -247,16 +272,15 @@ impl Roster {
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         let me = me.ok_or(MemberError::NotAMember)?;
         let next = self.keys.at(self.next_generation(&[], random, now)?);
-        self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, &[], packs, now)
+        self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, &|_| {}, packs, now)
     }
 
-    /// Returns the operations of a rekey. The policy of an admin also removes the members
-    /// `removed`.
+    /// Returns the operations of a rekey. `extend` adds to the policy of an admin.
     pub(super) fn rekey_to(
         &self,
         next: &Keys,
         me: &Member,
-        removed: &[Identity],
+        extend: &dyn Fn(&mut Edit<'_>),
         packs: &[PackHash],
         now: Timestamp,
     ) -> Result<Vec<Arc<Operation>>, MemberError> {
@@ -266,9 +290,7 @@ impl Roster {
         if me.granted == Role::Admin {
             let mut edit = self.edit(now);
             edit.rekey(me, next.credential());
-            if !removed.is_empty() {
-                edit.remove(removed, false);
-            }
+            extend(&mut edit);
             operations.push(
                 edit.finish(packs)
                     .ok_or(MemberError::LogFull)?

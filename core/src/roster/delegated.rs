@@ -5,7 +5,7 @@ use alloc::{sync::Arc, vec, vec::Vec};
 use super::{MemberError, Roster, RosterOutput};
 use crate::{
     account::Note,
-    membership::{Authority, Delegation, KeySource, Member, Operation, PackHash, Role, keys::device_seed},
+    membership::{Authority, Delegation, Edit, KeySource, Member, Operation, PackHash, Role, keys::device_seed},
     time::Timestamp,
 };
 
@@ -183,7 +183,12 @@ impl Roster {
                     other.role.is_none() && other.identity != me.identity && (is_owner || other.granted < Role::Admin)
                 };
                 let hidden = Vec::from_iter(self.log.members().iter().filter(is_hidden).map(|other| other.identity));
-                let mut operations = self.rekey_to(&next, me, &hidden, packs, now)?;
+                let shut_out_thief = |edit: &mut Edit<'_>| match hidden.is_empty() {
+                    // The thief also has the links that other admins have sent to the device.
+                    true => edit.close_shared_links(None),
+                    false => edit.remove(&hidden, false),
+                };
+                let mut operations = self.rekey_to(&next, me, &shut_out_thief, packs, now)?;
                 // The rekey also voids this member's own leaves, so the new key signs them again.
                 if me.role.is_none() {
                     operations.extend(self.leaves(&next, me));

@@ -75,7 +75,7 @@ impl Members {
     /// Replaces this member's keys, so that all devices without the new ones are signed out.
     /// Returns when all mailboxes have it, or by the options one of them. Calling it
     /// again with the same authority completes it. An admin also removes the members that have
-    /// left.
+    /// left, and ends all invitations for several people.
     ///
     /// # Errors
     /// Fails if too few mailboxes answer, if they have lost the other members, if the member is not
@@ -181,6 +181,7 @@ impl Members {
     ) -> Result<(), MembersError> {
         self.apply(Change::HandOverWith(successor, authority), options.force)
             .await
+            .map(drop)
     }
 
     /// Exchanges the log with all mailboxes. That also keeps relays from deleting them as unused.

@@ -6,6 +6,7 @@ mod expiry;
 mod lock_out;
 mod options;
 mod reading;
+mod readmission;
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +22,7 @@ pub use self::lock_out::{ListedMember, LockedOut};
 pub use self::options::{ChangeOptions, LeaveOptions, LockOutOptions, RemoveOptions, RevokeOptions};
 use crate::{
     error::{OpenError, StoreError, system_error},
-    member_list::{MemberList, MemberRole},
+    member_list::{InvitationReport, MemberList, MemberRole},
     replica::SharedReplica,
     status::{RelayStatus, Status},
 };
@@ -157,8 +158,9 @@ impl Members {
         .await
     }
 
-    /// Changes the role of a member, or accepts a newcomer that waits. A lower role also revokes
-    /// the invitations that the member has made or come by.
+    /// Changes the role of a member, or accepts a newcomer that waits. A lower role also ends
+    /// the invitations that the member has made or come by, and those for several people that
+    /// would give it a higher role again.
     ///
     /// # Errors
     /// Fails if this member is no admin, or if it changes an admin and is not the owner.
@@ -167,15 +169,21 @@ impl Members {
         member: MemberId,
         role: MemberRole,
         options: ChangeOptions,
-    ) -> Result<(), MembersError> {
+    ) -> Result<InvitationReport, MembersError> {
         self.apply(Change::SetRole(member, role.into()), options.force).await
     }
 
-    /// Removes members, or newcomers that wait, and revokes their invitations.
+    /// Removes members, and ends the invitations that they have made or come by, and all others for
+    /// several people. Public links and those for one person stay. Removing a newcomer that waits
+    /// ends only its own invitation.
     ///
     /// # Errors
     /// As [`Self::set_role`]. Without `force`, it also fails if it would give up stranded writes.
-    pub async fn remove(&self, members: Vec<MemberId>, options: RemoveOptions) -> Result<(), MembersError> {
+    pub async fn remove(
+        &self,
+        members: Vec<MemberId>,
+        options: RemoveOptions,
+    ) -> Result<InvitationReport, MembersError> {
         let change = match options.purge {
             true => Change::Purge(members),
             false => Change::Remove(members),
@@ -183,11 +191,12 @@ impl Members {
         self.apply(change, options.force).await
     }
 
-    /// Ends an invitation. By default its members stay.
+    /// Ends an invitation. By default its members stay. Removing them ends further invitations, as
+    /// [`Self::remove`] does.
     ///
     /// # Errors
     /// Fails if this member is no admin, or if there is no such invitation.
-    pub async fn revoke(&self, invitation: &str, options: RevokeOptions) -> Result<(), MembersError> {
+    pub async fn revoke(&self, invitation: &str, options: RevokeOptions) -> Result<InvitationReport, MembersError> {
         let id = u128::from_str_radix(invitation, 16).map_err(|_| MemberError::NoSuchInvitation)?;
         let id = OperationId(id.to_be_bytes());
         let change = match options.remove_members {
@@ -219,7 +228,7 @@ impl Members {
     /// # Errors
     /// Fails if this member is not the owner.
     pub async fn hand_over(&self, member: MemberId, options: ChangeOptions) -> Result<(), MembersError> {
-        self.apply(Change::HandOver(member), options.force).await
+        self.apply(Change::HandOver(member), options.force).await.map(drop)
     }
 
     /// Replaces this member's keys, and revokes its invitations. If its policy is more than half
@@ -230,6 +239,7 @@ impl Members {
     pub async fn compact(&self, options: ChangeOptions) -> Result<(), MembersError> {
         self.apply(Change::Rekey(u32::from_le_bytes(self.random_bytes()?)), options.force)
             .await
+            .map(drop)
     }
 
     /// Stops reporting the members whose removal or demotion does not count, because the key of the
@@ -298,8 +308,17 @@ impl Members {
         Ok(())
     }
 
-    async fn apply(&self, change: Change, force: bool) -> Result<(), MembersError> {
-        self.commit(&change, &self.prepare(&change, force).await?).await
+    async fn apply(&self, change: Change, force: bool) -> Result<InvitationReport, MembersError> {
+        let packs = self.prepare(&change, force).await?;
+        self.change(|roster, now| {
+            let before = MemberList::of(roster, now).invitations;
+            roster.apply(&change, &packs, now)?;
+            Ok(InvitationReport::between(
+                before,
+                MemberList::of(roster, now).invitations,
+            ))
+        })
+        .await
     }
 
     pub(crate) async fn commit(&self, change: &Change, packs: &[PackHash]) -> Result<(), MembersError> {

@@ -6,7 +6,7 @@ mod persistence;
 
 use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
-use futures::future::{join3, select};
+use futures::future::{join4, select};
 use gossipstore_core::{files::Catalog, replica::Replica, store::Totals};
 
 use self::attachment::Attachment;
@@ -137,10 +137,11 @@ impl Node {
     pub async fn run(self) {
         let files = Files::new(Arc::clone(&self.replica));
         let replica = Arc::clone(&self.replica);
-        let tasks = join3(
+        let tasks = join4(
             stored_stage::maintain(&replica),
             files.maintain(),
             self.membership_task.clone().maintain(),
+            self.membership_task.clone().readmit_returning(),
         );
         select(pin!(self.run_loop()), pin!(tasks)).await;
     }

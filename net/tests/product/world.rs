@@ -557,6 +557,7 @@ async fn set_or_remove(
         Some(role) => members.set_role(id, role, ChangeOptions { force }).await,
         None => members.remove(vec![id], RemoveOptions { purge: false, force }).await,
     }
+    .map(drop)
 }
 
 #[test]

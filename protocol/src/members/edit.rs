@@ -6,7 +6,7 @@ use super::{
     Body, Column, Credential, Draft, Enrollment, Identity, Invitation, Log, Member, Operation, OperationId,
     POLICY_BYTES_MAX, PackHash, PublicKey, Role, Statement, Table, Value,
     groups::Groups,
-    limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, POLICY_PACKS_MAX},
+    limits::{FOREIGN_LINKS_CLOSED_MAX, GRANT_BYTES_MAX, NOTES_BYTES_MAX, POLICY_PACKS_MAX},
     statement::{DATA_BYTES_MAX, note_id},
 };
 
@@ -21,6 +21,8 @@ pub struct Edit<'a> {
     pub(super) signed: Table,
     pub(super) packs: Vec<PackHash>,
     pub(super) added: Table,
+    /// The admins whose keys this policy ends.
+    pub(super) ended_admins: Vec<Identity>,
     bytes_max: usize,
 }
 
@@ -38,6 +40,7 @@ impl Log {
                 .copied()
                 .collect(),
             added: Table::default(),
+            ended_admins: Vec::new(),
             bytes_max: POLICY_BYTES_MAX,
         }
     }
@@ -95,8 +98,36 @@ impl Edit<'_> {
         }
     }
 
-    /// Ends an invitation, and removes all its enrollments except those of admins.
+    /// Closes the usable shared links of all admins that give more than the role `kept`. Such a
+    /// link is posted where a group sees it, so a member that loses a right may have any of them.
+    pub fn close_shared_links(&mut self, kept: Option<Role>) {
+        let log = self.log;
+        let is_way_back = |link: &&Invitation| {
+            link.terms.is_shared()
+                && link.is_usable(self.now)
+                && Some(link.terms.role) > kept
+                // The links of an admin whose key ends are left to `reissue`, which may ban or trim
+                // them.
+                && !self.ended_admins.contains(&link.inviter)
+        };
+        let (own, foreign): (Vec<_>, Vec<_>) = log
+            .invitations
+            .iter()
+            .filter(is_way_back)
+            .partition(|link| link.inviter == self.admin);
+        for link in own.iter().chain(foreign.iter().take(FOREIGN_LINKS_CLOSED_MAX)) {
+            self.close(link.id);
+        }
+    }
+
+    /// Ends an invitation, removes all its enrollments except those of admins, and closes the
+    /// shared links.
     pub fn ban(&mut self, invitation: OperationId) {
+        self.ban_only(invitation);
+        self.close_shared_links(None);
+    }
+
+    fn ban_only(&mut self, invitation: OperationId) {
         let log = self.log;
         let enrollments = || log.joins_by(invitation).map(|join| join.enrollment());
         let stays =
@@ -115,7 +146,7 @@ impl Edit<'_> {
     }
 
     /// Removes members, or newcomers that wait. With `purges`, admins among them go with all
-    /// members that they have let in.
+    /// members that they have let in. Unless all of them only wait, it closes the shared links.
     pub fn remove(&mut self, members: &[Identity], purges: bool) {
         for member in members {
             let mut enrollments = self.log.enrollments_of(member);
@@ -140,9 +171,24 @@ impl Edit<'_> {
         if purges {
             // Also those of a former admin, whose other statements have become the owner's.
             let used = self.log.used_invitations(&|inviter| members.contains(&inviter));
-            used.iter().for_each(|(invitation, _)| self.ban(*invitation));
+            used.iter().for_each(|(invitation, _)| self.ban_only(*invitation));
         }
         self.reissue(&admins, purges);
+        // Any holder of an old link can ask to join, and must not end the present ones that way.
+        let log = self.log;
+        let only_waits = |member: &Identity| log.member(member).is_none() && !log.enrollments_of(member).is_empty();
+        if !members.iter().all(only_waits) {
+            self.close_shared_links(None);
+        }
+    }
+
+    /// Lets a member that [is returning](Member::is_returning) in, with the role of its new
+    /// enrollment.
+    pub fn readmit(&mut self, member: &Member) {
+        self.remove_left_enrollments(member);
+        if member.granted == Role::Admin {
+            self.reissue(&[member], false);
+        }
     }
 
     /// Gives a member or a waiting newcomer a role.
@@ -156,9 +202,9 @@ impl Edit<'_> {
             self.bytes_max = GRANT_BYTES_MAX;
         }
         let mut enrollments = log.enrollments_of(identity);
-        for left in member.iter().flat_map(|member| &member.left) {
-            enrollments.retain(|enrollment| enrollment != left);
-            self.remove_enrollment(*left);
+        if let Some(member) = member {
+            enrollments.retain(|enrollment| !member.left.contains(enrollment));
+            self.remove_left_enrollments(member);
         }
         for &enrollment in &enrollments {
             let has_enrollment = member.is_some_and(|member| member.enrollments().any(|own| own == enrollment));
@@ -178,6 +224,9 @@ impl Edit<'_> {
             (Some(member), _) if member.granted == Role::Admin => self.reissue(&[member], false),
             _ if Some(role) < before => self.end_handover_policy(),
             _ => {}
+        }
+        if Some(role) < before {
+            self.close_shared_links(Some(role));
         }
     }
 
@@ -295,6 +344,14 @@ impl Edit<'_> {
         // appoint this member. So the owner also writes `NeverAdmin`, even if it is no admin here.
         if self.admin == self.log.owner() {
             self.set(enrollment, Value::NeverAdmin);
+        }
+    }
+
+    /// Voids the leaves of a member. A removed enrollment frees a use, so its invitation is closed.
+    fn remove_left_enrollments(&mut self, member: &Member) {
+        for left in &member.left {
+            self.remove_enrollment(*left);
+            self.close(left.invitation);
         }
     }
 

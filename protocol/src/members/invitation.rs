@@ -51,6 +51,11 @@ impl Terms {
     pub fn is_public(&self) -> bool {
         self.uses == 0
     }
+
+    /// Returns whether this is a *shared link*: one by which several people may join.
+    pub fn is_shared(&self) -> bool {
+        self.uses > 1
+    }
 }
 
 impl Invitation {

@@ -42,6 +42,10 @@ pub(super) const GRANT_BYTES_MAX: usize = 208 * KIB;
 /// policy would be longer than this, the copy is trimmed to the statements that still matter.
 pub const UNTRIMMED_BYTES_MAX: usize = 128 * KIB;
 
+/// The most shared links of other admins that one call closes. Each makes the caller's policy
+/// longer, so a hostile admin could otherwise open so many that no removal fits.
+pub(super) const FOREIGN_LINKS_CLOSED_MAX: usize = 256;
+
 /// The most bytes of notes in the policy of an account: enough for about 400 stores.
 pub(super) const NOTES_BYTES_MAX: usize = 192 * KIB;
 

@@ -80,6 +80,12 @@ impl Member {
         self.joins.iter().map(|join| join.enrollment())
     }
 
+    /// Returns whether it has left, and has since got an enrollment by another invitation. That
+    /// gives no access until an admin has removed the enrollments that it has left.
+    pub fn is_returning(&self) -> bool {
+        self.role.is_none() && self.enrollments().any(|enrollment| !self.left.contains(&enrollment))
+    }
+
     /// Returns the generation of its keys. The first is 0.
     pub fn generation(&self) -> u64 {
         self.rekey.as_ref().map_or(0, |rekey| rekey.generation())

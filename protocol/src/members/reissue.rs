@@ -49,6 +49,7 @@ impl Edit<'_> {
         others.push(&handed);
         let mut statements = Table::default();
         for admin in ended {
+            self.ended_admins.push(admin.identity);
             statements.merge(&log.statements_of(admin.identity));
             // A policy by one of these keys that arrives later is then void, and is reported.
             for key in [admin.credential(), admin.root_credential()] {

@@ -48,8 +48,9 @@ impl WasmStore {
         })
     }
 
-    /// Changes the membership log. Resolves with the text of an invitation, if it has made one.
-    #[wasm_bindgen(js_name = changeMembers, unchecked_return_type = "Promise<string>")]
+    /// Changes the membership log. Resolves with the text of an invitation if it has made one, and
+    /// with a report if it has changed a role, removed a member or revoked an invitation.
+    #[wasm_bindgen(js_name = changeMembers, unchecked_return_type = "Promise<string | InvitationReport>")]
     pub fn change_members(
         &self,
         #[wasm_bindgen(unchecked_param_type = "MemberChange")] change: JsValue,
@@ -71,14 +72,14 @@ impl WasmStore {
                         .into());
                 }
                 MemberChange::SetRole(member, role, force) => {
-                    members.set_role(id_of(&member)?, role, ChangeOptions { force }).await?
+                    return convert::to_js(&members.set_role(id_of(&member)?, role, ChangeOptions { force }).await?);
                 }
                 MemberChange::Remove(ids, purge, force) => {
                     let ids = ids.iter().map(|id| id_of(id)).collect::<Result<_, _>>()?;
-                    members.remove(ids, RemoveOptions { purge, force }).await?;
+                    return convert::to_js(&members.remove(ids, RemoveOptions { purge, force }).await?);
                 }
                 MemberChange::Revoke(id, remove_members, force) => {
-                    members.revoke(&id, RevokeOptions { remove_members, force }).await?
+                    return convert::to_js(&members.revoke(&id, RevokeOptions { remove_members, force }).await?);
                 }
                 MemberChange::Leave(discard) => members.leave(LeaveOptions { discard }).await?,
                 MemberChange::HandOver(member, force) => {

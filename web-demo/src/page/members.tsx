@@ -49,14 +49,17 @@ function Person({ member, isHere, run }: { member: Member; isHere: boolean; run:
   const hasNamesake = members.current.some((other) => other !== member && nameOf(other) === nameOf(member));
   const name = hasNamesake ? `${nameOf(member)} (${id})` : nameOf(member);
   const byLink = members.current.filter((other) => other.invitation === invitation && other.role !== 'admin').length;
+  const linksEnd = members.invitations.some((link) => link.public && !link.expired)
+    ? 'All links to join end. The public link still shows the board.'
+    : 'All links to join end, so they see nothing new.';
   const questions: Record<string, Asked> = {
     remove: {
-      text: `Remove ${name}? They keep what they have, and see nothing new.`,
+      text: `Remove ${name}? They keep what they have. ${linksEnd}`,
       label: 'Remove',
       change: () => members.remove(id),
     },
     ban: {
-      text: `Remove all ${byLink} people who came by the same link as ${name}?`,
+      text: `Remove all ${byLink} people who came by the same link as ${name}? ${linksEnd}`,
       label: 'Remove all',
       change: () => members.revoke(invitation, { removeMembers: true }),
     },

@@ -33,7 +33,10 @@ export function Requests({ run }: { run: Change }) {
           </Case>
         ))}
         {left.length > 0 && (
-          <Case text={`${listOf(left.map(nameOf))} left`} hint="Remove them to make that final.">
+          <Case
+            text={`${listOf(left.map(nameOf))} left`}
+            hint="Remove them to make that final. That ends the links to join."
+          >
             {button('Remove', () => members.remove(idsOf(left)))}
           </Case>
         )}

@@ -2,6 +2,7 @@
 //! simulation.
 
 mod model_check;
+mod ways_back;
 
 use std::sync::{Arc, LazyLock};
 
@@ -247,7 +248,7 @@ fn a_full_policy_still_takes_removals_and_a_rekey_makes_room() {
 #[test]
 fn trimming_closes_only_a_link_whose_removals_it_forgets() {
     let mut owner = owner();
-    let [kept, closed] = [(); 2].map(|()| invite(&mut owner, Role::Writer, 5));
+    let [kept, closed] = [(); 2].map(|()| invite(&mut owner, Role::Writer, 1));
     owner.merge(&[join(&kept, 1), join(&closed, 2)], NOW).unwrap();
     appoint(&mut owner, 3).unwrap();
     let statements = [

@@ -199,18 +199,17 @@ impl World {
             let _ = store.clear().await;
             let _ = store.transact(vec![put("stolen", "stolen")]).await;
             match guest {
-                Some(guest) => {
-                    store
-                        .members()
-                        .remove(
-                            vec![MemberId::of(&guest)],
-                            RemoveOptions {
-                                purge: false,
-                                force: true,
-                            },
-                        )
-                        .await
-                }
+                Some(guest) => store
+                    .members()
+                    .remove(
+                        vec![MemberId::of(&guest)],
+                        RemoveOptions {
+                            purge: false,
+                            force: true,
+                        },
+                    )
+                    .await
+                    .map(drop),
                 None => store.members().leave(LeaveOptions { discard: true }).await,
             }
         });

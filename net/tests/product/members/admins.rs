@@ -56,6 +56,19 @@ impl World {
         self.any(&recent).map_or(Ok(()), |invitation| self.pass_on(invitation))
     }
 
+    /// Lets a member leave, and open the newest link after an admin has been asked for one.
+    pub(super) fn leave_and_return(&mut self, at: usize, admin: usize) -> Checked {
+        self.ask(at, Call::Leave)?;
+        self.invite(admin)?;
+        let is_for_members = |invitation: &&Invitation| !invitation.ticket.is_public;
+        let newest = self.invitations.iter().rfind(is_for_members);
+        if self.devices[at].roster(Roster::is_visitor) {
+            return Ok(());
+        }
+        self.devices[at].store().members().introduce(newest, None).unwrap();
+        self.announce(at)
+    }
+
     pub(super) fn change_any(&mut self, at: usize) -> Checked {
         let log = self.devices[at].log();
         let members = log.members().iter().map(|member| member.identity);
@@ -135,55 +148,50 @@ impl World {
         let asked = call.clone();
         let result = self.call(at, async move {
             match asked {
-                Call::SetRole(member, role) => {
-                    members
-                        .set_role(MemberId::of(&member), role.into(), ChangeOptions { force: true })
-                        .await
-                }
-                Call::Remove(all) => {
-                    members
-                        .remove(
-                            ids(all),
-                            RemoveOptions {
-                                purge: false,
-                                force: true,
-                            },
-                        )
-                        .await
-                }
-                Call::Purge(all) => {
-                    members
-                        .remove(
-                            ids(all),
-                            RemoveOptions {
-                                purge: true,
-                                force: true,
-                            },
-                        )
-                        .await
-                }
-                Call::Revoke(id) => {
-                    members
-                        .revoke(
-                            &id.to_string(),
-                            RevokeOptions {
-                                remove_members: false,
-                                force: true,
-                            },
-                        )
-                        .await
-                }
-                Call::Ban(id) => {
-                    members
-                        .revoke(
-                            &id.to_string(),
-                            RevokeOptions {
-                                remove_members: true,
-                                force: true,
-                            },
-                        )
-                        .await
-                }
+                Call::SetRole(member, role) => members
+                    .set_role(MemberId::of(&member), role.into(), ChangeOptions { force: true })
+                    .await
+                    .map(drop),
+                Call::Remove(all) => members
+                    .remove(
+                        ids(all),
+                        RemoveOptions {
+                            purge: false,
+                            force: true,
+                        },
+                    )
+                    .await
+                    .map(drop),
+                Call::Purge(all) => members
+                    .remove(
+                        ids(all),
+                        RemoveOptions {
+                            purge: true,
+                            force: true,
+                        },
+                    )
+                    .await
+                    .map(drop),
+                Call::Revoke(id) => members
+                    .revoke(
+                        &id.to_string(),
+                        RevokeOptions {
+                            remove_members: false,
+                            force: true,
+                        },
+                    )
+                    .await
+                    .map(drop),
+                Call::Ban(id) => members
+                    .revoke(
+                        &id.to_string(),
+                        RevokeOptions {
+                            remove_members: true,
+                            force: true,
+                        },
+                    )
+                    .await
+                    .map(drop),
                 Call::Leave => members.leave(LeaveOptions { discard: true }).await,
                 Call::Rekey => members.compact(ChangeOptions { force: true }).await,
                 Call::HandOver(member) => {
@@ -192,7 +200,7 @@ impl World {
                         .await
                 }
                 Call::KeepReturned => members.keep_returned().await,
-                Call::Invite => unreachable!(),
+                Call::Invite | Call::Readmit(_) => unreachable!(),
             }
         })?;
         self.trace(|| format!("    {result:?}"));
@@ -251,7 +259,7 @@ impl World {
                 "handovers",
                 log.owner() == *member && self.devices[at].role() == Some(Role::Admin),
             ),
-            Call::KeepReturned | Call::Invite => (
+            Call::KeepReturned | Call::Invite | Call::Readmit(_) => (
                 "kept returns",
                 log.members()
                     .iter()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gossipstore_core::membership::{Enrollment, Identity, Log, Operation, OperationId, Role, Value};
+use gossipstore_core::membership::{Column, Enrollment, Identity, Log, Operation, OperationId, Role, Value};
 
 use super::meaning::Meaning;
 
@@ -25,6 +25,8 @@ pub(super) enum Intent {
 pub(super) enum Call {
     Invite,
     SetRole(Identity, Role),
+    /// No person calls this: the device of an admin lets a member in that returns.
+    Readmit(Identity),
     Remove(Vec<Identity>),
     Purge(Vec<Identity>),
     Revoke(OperationId),
@@ -33,6 +35,22 @@ pub(super) enum Call {
     Rekey,
     HandOver(Identity),
     KeepReturned,
+}
+
+impl Call {
+    /// Returns the readmission that an own step of a log is, unless it is the pending call.
+    pub(super) fn readmission(before: &Log, after: &Log, pending: Option<&Self>) -> Option<Self> {
+        let mut returning = before.members().iter().filter(|member| member.is_returning());
+        let member = returning.find(|member| after.role(&member.identity).is_some())?;
+        let time = |log: &Log, enrollment| log.table().get(enrollment, Column::Role).map_or(0, |role| role.time);
+        let is_asked = match pending {
+            Some(Self::SetRole(..)) => member.enrollments().any(|own| time(after, own) > time(before, own)),
+            Some(Self::Ban(id)) => member.left.iter().any(|left| left.invitation == *id),
+            Some(Self::Purge(all)) => all.iter().all(|purged| after.enrollments_of(purged).is_empty()),
+            _ => false,
+        };
+        (!is_asked).then_some(Self::Readmit(member.identity))
+    }
 }
 
 /// Turns one call into the intents that its admin stands behind afterwards.
@@ -48,6 +66,13 @@ impl Caller<'_> {
     pub(super) fn make(&mut self, call: &Call) {
         match call {
             Call::SetRole(member, role) => self.set_role(*member, *role),
+            Call::Readmit(member) => {
+                self.remove_left(*member);
+                if self.meaning.admins.contains(member) {
+                    self.take_over(*member);
+                    self.inherit();
+                }
+            }
             Call::Remove(members) => members.iter().for_each(|member| self.remove(*member)),
             Call::Purge(members) => {
                 members.iter().for_each(|member| self.remove(*member));
@@ -73,6 +98,24 @@ impl Caller<'_> {
             }
             Call::Invite | Call::Leave | Call::KeepReturned => {}
         }
+        match call {
+            Call::Remove(members) | Call::Purge(members) if members.iter().all(|member| self.only_waits(member)) => {}
+            Call::Remove(_) | Call::Purge(_) | Call::Ban(_) => self.revoke_shared(None),
+            _ => {}
+        }
+    }
+
+    fn only_waits(&self, member: &Identity) -> bool {
+        self.log.member(member).is_none() && self.log.waiting().any(|join| join.draft.member == *member)
+    }
+
+    /// No link for several people gives more than the role that a member keeps.
+    fn revoke_shared(&mut self, kept: Option<Role>) {
+        for link in self.log.invitations() {
+            if link.terms.uses > 1 && Some(link.terms.role) > kept && link.is_usable(self.now) {
+                self.revoke(link.id);
+            }
+        }
     }
 
     pub(super) fn is_former_owner(&self, admin: Identity) -> bool {
@@ -81,17 +124,14 @@ impl Caller<'_> {
 
     fn set_role(&mut self, member: Identity, role: Role) {
         let before = self.log.member(&member);
-        let (left, enrollments): (Vec<_>, Vec<_>) = self
-            .log
-            .enrollments_of(&member)
-            .into_iter()
-            .partition(|enrollment| before.is_some_and(|before| before.left.contains(enrollment)));
+        let mut enrollments = self.log.enrollments_of(&member);
+        enrollments.retain(|enrollment| before.is_none_or(|before| !before.left.contains(enrollment)));
         if before.is_some_and(|before| role < before.granted) {
             self.revoke_known_to(member);
+            self.revoke_shared(Some(role));
             self.inherit();
         }
-        left.into_iter()
-            .for_each(|enrollment| self.remove_enrollment(enrollment));
+        self.remove_left(member);
         let is_dismissed = role < Role::Admin && self.meaning.admins.contains(&member);
         for &enrollment in &enrollments {
             if before.is_none_or(|before| before.enrollments().all(|own| own != enrollment)) {
@@ -106,6 +146,13 @@ impl Caller<'_> {
             self.intents.insert(Intent::Appoint(enrollments[0], self.now, true));
         } else if is_dismissed {
             self.take_over(member);
+        }
+    }
+
+    fn remove_left(&mut self, member: Identity) {
+        for &enrollment in self.log.member(&member).iter().flat_map(|member| &member.left) {
+            self.remove_enrollment(enrollment);
+            self.revoke(enrollment.invitation);
         }
     }
 

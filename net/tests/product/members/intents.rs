@@ -222,6 +222,7 @@ impl RemovalHistory {
                 vec![],
             ),
             Call::SetRole(member, role) if *role < Role::Admin => (vec![], vec![*member]),
+            Call::Readmit(member) if meaning.admins.contains(member) => (vec![], vec![*member]),
             Call::HandOver(successor) if caller.is_former_owner(*successor) => (vec![], vec![me, *successor]),
             Call::Rekey | Call::HandOver(_) => (vec![], vec![me]),
             _ => (Vec::new(), vec![]),

@@ -179,7 +179,7 @@ impl World {
             self.random.below(self.relays.len()),
             usize::from(self.profile.has_links),
         );
-        let steps: [Step<'_>; 20] = [
+        let steps: [Step<'_>; 21] = [
             (50, "write", &|world| world.write(at)),
             (60, "visit", &|world| world.visit(at, relay)),
             (25 * links, "connect", &|world| world.connect_any(at)),
@@ -192,6 +192,7 @@ impl World {
             }),
             (self.profile.admins / 8, "race", &|world| world.race(admin)),
             (2, "leave", &|world| world.ask(at, Call::Leave)),
+            (4, "leave and return", &|world| world.leave_and_return(at, admin)),
             (2 + 15 * thieves, "rekey", &|world| world.ask(at, Call::Rekey)),
             (10 * thieves, "steal", &|world| world.steal(at)),
             (3 + 4 * faults, "add a device", &|world| world.add_device(admin)),

@@ -119,7 +119,11 @@ impl World {
         let me = self.devices[at].identity();
         for (log, is_call) in self.devices[at].node().take_log_changes() {
             let before = std::mem::replace(&mut self.devices[at].observed, Arc::clone(&log));
-            let call = self.devices[at].call.take_if(|_| is_call);
+            let readmission = Call::readmission(&before, &log, self.devices[at].call.as_ref()).filter(|_| is_call);
+            if readmission.is_some() {
+                self.count("readmissions");
+            }
+            let call = readmission.or_else(|| self.devices[at].call.take_if(|_| is_call));
             self.trace(|| format!("      device {at}: {}", describe(&log)));
             if matches!(call, Some(Call::Rekey | Call::HandOver(_))) {
                 // A relay may pass on all but the policy.

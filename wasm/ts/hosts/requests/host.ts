@@ -19,6 +19,7 @@ import type {
   EncodedSiblings,
   EngineEvent,
   Exported,
+  InvitationReport,
   Limits,
   MemberChange,
   MemberList,
@@ -43,7 +44,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 41;
+export const TABS_VERSION = 42;
 
 import type { Place } from '../directory/place.js';
 
@@ -187,7 +188,7 @@ export interface Calls {
   /** The names of the collections that have entries. */
   collections: { request: object; reply: readonly string[] };
   /** Changes the membership log. The reply to `invite` is the invitation. */
-  changeMembers: { request: { change: MemberChange }; reply: string };
+  changeMembers: { request: { change: MemberChange }; reply: string | InvitationReport };
   /** A call of `/account`, which knows the type of each reply. It may be repeated. */
   account: { request: { account: AccountCall }; reply: unknown };
   /** Takes these options of a tab or an opening that has found the store open. */

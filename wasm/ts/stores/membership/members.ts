@@ -27,6 +27,14 @@ export interface WaitingMember extends Readonly<WaitingInfo> {}
 /** An invitation that is neither revoked nor used up. */
 export interface OpenInvitation extends Readonly<InvitationInfo> {}
 
+/** The effect of a removal, a new role or a revocation on the links of a store. */
+export interface InvitationReport {
+  /** The invitations that the call has ended. */
+  readonly ended: readonly OpenInvitation[];
+  /** The invitations that still work, also for a removed member who has their links. */
+  readonly kept: readonly OpenInvitation[];
+}
+
 export interface ChangeMemberOptions {
   /**
    * Whether to make the change even if a mailbox does not answer, or without mailboxes no other
@@ -46,7 +54,10 @@ export interface RemoveOptions extends ChangeMemberOptions {
 }
 
 export interface RevokeOptions extends ChangeMemberOptions {
-  /** Whether the members that have joined by the invitation are removed, except admins. */
+  /**
+   * Whether the members that have joined by the invitation are removed, except admins. That ends
+   * further invitations, as `remove` does.
+   */
   removeMembers?: boolean | undefined;
 }
 
@@ -152,29 +163,34 @@ export class Members implements View<readonly Member[]> {
 
   /**
    * Changes the role of a member, or accepts one that waits. Only the owner appoints and changes
-   * admins. A lower role also revokes the invitations that the member has made or come by.
+   * admins. A lower role also ends the invitations that the member has made or come by, and those
+   * for several people that would give it a higher role again.
    */
-  async setRole(id: string, role: MemberRole, options?: ChangeMemberOptions): Promise<void> {
-    await this.#change({
+  async setRole(id: string, role: MemberRole, options?: ChangeMemberOptions): Promise<InvitationReport> {
+    return this.#report({
       setRole: [checkId('setRole', id), checkRole('setRole', role), checkForce('setRole', options)],
     });
   }
 
   /**
-   * Removes members, all or none, and revokes invitations as `setRole` does. They keep the data
-   * that they have, and can neither read nor write anything new until they are invited again.
+   * Removes members, all or none. They keep the data that they have, and can neither read nor write
+   * anything new until they are invited again.
+   *
+   * It ends the invitations that they have made or come by, and all others for several people, such
+   * as those of `link()`. Public links and those with `uses: 1` stay. Declining a newcomer that
+   * waits ends only its own invitation.
    */
-  async remove(ids: string | readonly string[], options?: RemoveOptions): Promise<void> {
+  async remove(ids: string | readonly string[], options?: RemoveOptions): Promise<InvitationReport> {
     const { purge, ...rest } = checkOptions('remove', options, ['purge', 'force']);
     const checked = Array.from(Array.isArray(ids) ? ids : [ids], (id) => checkId('remove', id));
-    await this.#remove({ remove: [checked, checkFlag('remove', 'purge', purge), checkForce('remove', rest)] });
+    return this.#remove({ remove: [checked, checkFlag('remove', 'purge', purge), checkForce('remove', rest)] });
   }
 
   /** Ends one of `invitations`, or the `invitation` of a member. By default its members stay. */
-  async revoke(id: string, options?: RevokeOptions): Promise<void> {
+  async revoke(id: string, options?: RevokeOptions): Promise<InvitationReport> {
     const { removeMembers, ...rest } = checkOptions('revoke', options, ['removeMembers', 'force']);
     const removes = checkFlag('revoke', 'removeMembers', removeMembers);
-    await this.#remove({ revoke: [checkId('revoke', id), removes, checkForce('revoke', rest)] });
+    return this.#remove({ revoke: [checkId('revoke', id), removes, checkForce('revoke', rest)] });
   }
 
   /**
@@ -272,9 +288,13 @@ export class Members implements View<readonly Member[]> {
     return result;
   }
 
-  async #remove(change: MemberChange): Promise<void> {
+  #remove(change: MemberChange): Promise<InvitationReport> {
     // `close` waits for the names, too.
-    await this.#pending.add(this.keepingNames(() => this.#change(change)));
+    return this.#pending.add(this.keepingNames(() => this.#report(change)));
+  }
+
+  #report(change: MemberChange): Promise<InvitationReport> {
+    return this.#change(change) as Promise<InvitationReport>;
   }
 
   #followFormerNames(): void {

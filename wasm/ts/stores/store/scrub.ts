@@ -8,9 +8,10 @@ import type { Internals } from './internals.js';
 export function inviteAfterScrub(internals: Internals, change: MemberChange): Promise<string> {
   const { collections, pending, scheduler } = internals;
   const request = { call: 'changeMembers', change } as const;
-  if (collections.documents().length === 0) return pending.add(scheduler.call(request));
+  if (collections.documents().length === 0) return pending.add(scheduler.call(request) as Promise<string>);
   pending.flush();
-  return pending.add(scheduler.exclusive(() => scrubDocuments(internals).then(() => scheduler.callNow(request))));
+  const invite = () => scheduler.callNow(request) as Promise<string>;
+  return pending.add(scheduler.exclusive(() => scrubDocuments(internals).then(invite)));
 }
 
 /** Scrubs the documents that the schema declares. The caller must have an exclusive turn. */

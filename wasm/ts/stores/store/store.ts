@@ -29,7 +29,7 @@ import type {
 } from '../../data/values/schema-types.js';
 import type { ReadOptions } from '../../data/values/stored-file.js';
 import type { ExportOptions, Restored, RestoreOptions } from '../../files/backup.js';
-import type { MemberChange } from '../../gossipstore.js';
+import type { InvitationReport, MemberChange } from '../../gossipstore.js';
 import { loadWasm } from '../../hosts/engine/load.js';
 import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Simulation } from '../../hosts/requests/host.js';
@@ -146,10 +146,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
-   * Opens the store of an invitation or of a link. Afterwards `open` with
-   * `store.name` opens it, too. That is the option `name`, or the name in the invitation and a part
-   * of the store's id, as in `list (5f0c21d7)`. Rejects with `NameTaken` if another store has the
-   * requested name.
+   * Opens the store of an invitation or of a link, which may be wrapped or inside a sentence.
+   * Afterwards `open` with `store.name` opens it, too. That is the option `name`, or the name in
+   * the invitation and a part of the store's id, as in `list (5f0c21d7)`. Rejects with `NameTaken`
+   * if another store has the requested name.
    *
    * It resolves at once, also offline. `status.access` is `joining` until a relay or a member has
    * accepted the invitation, and writes stay on this device meanwhile. A refusal is an `error`
@@ -612,7 +612,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     return this.close();
   }
 
-  #changeMembers(change: MemberChange): Promise<string> {
+  #changeMembers(change: MemberChange): Promise<string | InvitationReport> {
     return this.internals.pending.add(this.internals.scheduler.call({ call: 'changeMembers', change }));
   }
 
