@@ -22,7 +22,8 @@ function repository() {
     git('add', '.');
     git('-c', 'user.name=test', '-c', 'user.email=test@example.org', 'commit', '--no-gpg-sign', '-m', 'test');
   };
-  for (const path of [SAMPLE, VECTOR, 'relay/tests/vectors/index-3.hex']) write(path, 'released');
+  for (const path of [SAMPLE, VECTOR, 'net/tests/vectors/sync-1.hex', 'relay/tests/vectors/index-3.hex'])
+    write(path, 'released');
   write(LEDGER, '');
   addNewFiles(folder.path);
   git('init');
@@ -56,5 +57,5 @@ test('takes the vectors of a new version once they are listed', () => {
   assert.match(findChanges(copy.path).join(), /disk-10.2.json is not in/);
   addNewFiles(copy.path);
   assert.deepEqual(findChanges(copy.path), []);
-  assert.equal(presentFormats(copy.path), 'disk-10.2\nindex-3\n');
+  assert.equal(presentFormats(copy.path), 'disk-10.2\nindex-3\nsync-1\n');
 });
