@@ -2,6 +2,7 @@
 
 use gossipstore_core::{
     disk::{DiskError, FORMAT},
+    membership::relay_url,
     pack::BackupError,
     replica::{CommandError, Key, OpeningError},
     roster::MemberError,
@@ -28,7 +29,7 @@ pub enum OpenError {
         max: usize,
     },
     /// A relay's address cannot be used.
-    #[error("the relay address `{address}` cannot be used: {reason}")]
+    #[error("the relay address `{}` cannot be used: {reason}", relay_url::quotable(address))]
     InvalidRelayAddress {
         /// The address as it was given.
         address: String,

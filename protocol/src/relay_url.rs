@@ -26,10 +26,16 @@ pub fn to_multiaddress(url: &str) -> Option<Result<String, String>> {
     Some(match scheme.to_ascii_lowercase().as_str() {
         "ws" => parse_after_scheme(rest, "ws", 80),
         "wss" => parse_after_scheme(rest, "wss", 443),
-        "http" => Err(format!("relays speak WebSocket; use ws://{rest}")),
-        "https" => Err(format!("relays speak WebSocket; use wss://{rest}")),
+        "http" => Err(format!("relays speak WebSocket; use ws://{}", quotable(rest))),
+        "https" => Err(format!("relays speak WebSocket; use wss://{}", quotable(rest))),
         _ => Err("its scheme must be ws:// or wss://".into()),
     })
+}
+
+/// Returns the start of an address that a message may quote. If it is a link by mistake, the rest
+/// has its invitation.
+pub fn quotable(address: &str) -> &str {
+    &address[..address.find(['?', '#', '%']).unwrap_or(address.len())]
 }
 
 fn parse_after_scheme(rest: &str, scheme: &str, default_port: u16) -> Result<String, String> {

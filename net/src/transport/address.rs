@@ -299,6 +299,19 @@ mod tests {
     }
 
     #[test]
+    fn an_error_does_not_quote_the_invitation_of_a_link() {
+        for link in [
+            "https://example.org/#join=SECRET",
+            "example.org/#join=SECRET",
+            "#join=SECRET",
+            "http://example.org/%23join=SECRET",
+        ] {
+            let error = one(link).expect_err(link);
+            assert!(!error.to_uppercase().contains("SECRET"), "{error}");
+        }
+    }
+
+    #[test]
     fn dials_the_url_that_was_given() {
         for url in [
             "ws://192.168.1.20:9091",
