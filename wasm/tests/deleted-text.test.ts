@@ -5,7 +5,7 @@ import { addMember } from '@gossipstore/core/testing';
 import { expect, it, vi } from 'vitest';
 import { applyUpdate, Doc, encodeStateAsUpdate, UndoManager, XmlElement, XmlText } from 'yjs';
 import { scrubberOf } from '../ts/extensions/yjs/scrubber.js';
-import { engineOf } from './cards.js';
+import { engineOf, skipTime } from './cards.js';
 import { editor, type Notebook, noteOf, schema, storedUpdates, textOf } from './notes.js';
 import { errorsOf, failure, imported, meet, member, open, temporaryFolder } from './store.js';
 
@@ -142,6 +142,33 @@ it('comes back by the undo of the editor, and by a restore', async () => {
     await bringBack();
     expect([await textOf(store), text.toString()]).toEqual([`Door ${SECRET}`, `Door ${SECRET}`]);
   }
+});
+
+it('leaves the time of its row alone, and the redo of a delete', async () => {
+  const store = await notebook();
+  await typeAndErase(store);
+  await textOf(store);
+  const { updatedAt } = await noteOf(store);
+  await store.collection('notes').delete('r');
+  await store.undo();
+  await skipTime();
+  await invite(store);
+  expect([await hasSecret(store), (await noteOf(store)).updatedAt]).toEqual([false, updatedAt]);
+  await store.redo();
+  expect(await noteOf(store)).toBeUndefined();
+});
+
+it('leaves the typing that was concurrent with a delete', async () => {
+  const [ada, ben] = [await member({ schema }), await member({ schema })];
+  await editor(ada);
+  await meet(ada, ben);
+  await expect.poll(() => ben.status.network).toBe('offline');
+  await typeAndErase(ben);
+  await ada.collection('notes').delete('r');
+  await meet(ada, ben);
+  expect(await hasSecret(ada)).toBe(true);
+  await ada.export();
+  expect(await hasSecret(ada)).toBe(false);
 });
 
 it('fails an invitation on a full disk, but no backup', async () => {

@@ -1,7 +1,7 @@
 /** A stored record that is derived from rows or values does not outlive them on the disk. */
 import type { GossipStore } from '@gossipstore/core';
 import { ClassicLevel } from 'classic-level';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { meet, member, temporaryFolder } from './store.js';
 
 const SECRET = 'code 4711';
@@ -95,4 +95,21 @@ it('stores no position of a deleted row', async () => {
   await cardsOf(store).deleteMany(ids);
   await store.close();
   expect(keysWithSecret().filter(([kind]) => kind === 0)).toEqual([]);
+});
+
+it('deletes first pages that an opening without views cannot keep up to date', async () => {
+  const keysWithSecret = watchDisk();
+  const rows = Array.from({ length: 500 }, (_, n) => ({ id: `${n}`, title: SECRET }));
+  const store = await (await stored((store) => cardsOf(store).insertMany(rows), keysWithSecret))();
+  await cardsOf(store).deleteMany(rows.map(({ id }) => id));
+  await expect.poll(keysWithSecret).toEqual([]);
+});
+
+it('deletes first pages with a row that has expired while the store was closed', async () => {
+  const keysWithSecret = watchDisk();
+  const open = await stored((store) => cardsOf(store).insert({ title: SECRET }, { ttl: 600_000 }), keysWithSecret);
+  vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true, now: Date.now() + 86_400_000 });
+  onTestFinished(() => void vi.useRealTimers());
+  await (await open()).set('wake', 1);
+  await expect.poll(keysWithSecret, { timeout: 50_000 }).toEqual([]);
 });

@@ -11,6 +11,7 @@ use super::{
     page,
     pages::Pages,
     pending_batches::{BatchItem, PendingBatches},
+    preview::PreviewRecords,
     record::{FIRST_COMMIT, Key as RecordKey, Transaction},
     ring::Segments,
     state::State,
@@ -52,8 +53,7 @@ pub struct StoragePlanner {
     /// Replaces a state record of an earlier format, with the next commit. An earlier release then
     /// refuses the disk, and cannot misread that commit.
     migrated_state: Option<Vec<u8>>,
-    /// The preview that is not written yet.
-    preview: Option<Preview>,
+    preview: PreviewRecords,
     relay_ahead_ms: Option<i64>,
     /// The changes that the next transaction begins with. Without a guard, they come from `push`:
     /// a reset, or the records of the roster, the backlog and the sync points. With a guard, this
@@ -81,6 +81,7 @@ pub(super) struct Layout {
     pub(super) dead_bodies: Vec<Dot>,
     /// The state record in the present format, if the disk has an earlier one.
     pub(super) migrated_state: Option<Vec<u8>>,
+    pub(super) preview: PreviewRecords,
 }
 
 /// Which other work a transaction may do.
@@ -120,7 +121,7 @@ impl StoragePlanner {
             is_unreadable: false,
             has_state: false,
             migrated_state: None,
-            preview: None,
+            preview: PreviewRecords::default(),
             relay_ahead_ms: None,
             draft: Transaction::default(),
             draft_values: Vec::new(),
@@ -145,8 +146,13 @@ impl StoragePlanner {
             dead_bodies: layout.dead_bodies,
             has_state: true,
             migrated_state: layout.migrated_state,
+            preview: layout.preview,
             ..Self::new(store, sizes)
         };
+        // Earlier releases have left outdated previews behind.
+        if planner.migrated_state.is_some() {
+            planner.preview.invalidate();
+        }
         planner.backpressure.on_stored(planner.fill());
         planner
     }
@@ -155,6 +161,9 @@ impl StoragePlanner {
     /// transaction, together with the other batches that have arrived by then.
     pub fn push(&mut self, id: BatchId, mut batch: Batch) {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
+        if !batch.removed.is_empty() || !batch.hollowed.is_empty() {
+            self.preview.invalidate();
+        }
         if let Some(record) = batch.sync_points.take() {
             self.draft.put(RecordKey::SyncPoints, record);
         }
@@ -193,11 +202,7 @@ impl StoragePlanner {
         if last.is_some() || maintenance != Maintenance::None {
             self.delete_dead_bodies(&mut transaction);
         }
-        if let Some(Preview { base, patch }) = self.preview.take().filter(|_| self.has_state) {
-            base.into_iter()
-                .for_each(|base| transaction.put(RecordKey::Preview, base));
-            transaction.put(RecordKey::PreviewPatch, patch);
-        }
+        self.preview.write(self.has_state, &mut transaction);
         if let Some(ms) = self.relay_ahead_ms.take() {
             transaction.put(RecordKey::Clock, ms.to_le_bytes().into());
         }
@@ -238,13 +243,12 @@ impl StoragePlanner {
 
     /// Returns whether a preview waits for the next transaction.
     pub fn has_preview(&self) -> bool {
-        self.preview.is_some()
+        self.preview.is_waiting()
     }
 
-    /// Replaces the preview with the next transaction.
+    /// Replaces the preview with the next transaction. Push the batches that it includes before.
     pub fn set_preview(&mut self, preview: Preview) {
-        let base = preview.base.or_else(|| self.preview.take()?.base);
-        self.preview = Some(Preview { base, ..preview });
+        self.preview.replace(preview);
     }
 
     /// Notes that the transaction is done. Returns the entries whose values are on the disk with
@@ -453,6 +457,7 @@ impl StoragePlanner {
         if !is_worthwhile || !self.journal.truncate(first_commit, transaction) {
             return;
         }
+        self.preview.on_truncated(transaction);
         self.segments.write(store, next_commit, transaction);
         let state = State {
             store: self.store,

@@ -10,12 +10,19 @@
 //! while the disk holds exactly the state that the patch names, so they may be written at any time,
 //! lost or damaged. From the first time until before the second, no entry that they depend on
 //! expires.
+//!
+//! # Lifetime
+//!
+//! A record that is derived from entries does not outlive them. [`PreviewRecords`] owns that rule: a
+//! commit that removes entries either writes a new patch or deletes the stored one, and a base
+//! without a patch is deleted with the journal that holds those entries. The caller only has to keep
+//! removed data out of the bytes that it saves. Further caches belong into these records.
 
 use alloc::vec::Vec;
-use core::ops::Range;
+use core::{mem, ops::Range};
 
 use super::{
-    record::{Key, unseal},
+    record::{Key, Transaction, unseal},
     state::{VERSIONS, write_totals},
 };
 use crate::{id::Digest, store::Totals, time::Timestamp};
@@ -38,8 +45,8 @@ impl PreviewVersion {
 /// The payloads of the records to be written.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
-    pub(super) base: Option<Vec<u8>>,
-    pub(super) patch: Vec<u8>,
+    base: Option<Vec<u8>>,
+    patch: Vec<u8>,
 }
 
 impl Preview {
@@ -69,5 +76,64 @@ impl Preview {
         let (end, patch) = patch.split_first_chunk()?;
         let is_valid = (u64::from_le_bytes(*start)..u64::from_le_bytes(*end)).contains(&now.0);
         is_valid.then_some([open(Key::Preview, base)?, patch])
+    }
+}
+
+/// Decides when the records of the preview are written and deleted.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PreviewRecords {
+    /// The preview that is not written yet.
+    waiting: Option<Preview>,
+    /// Whether the disk has each record, once the planned transactions are done.
+    has_base: bool,
+    has_patch: bool,
+    /// Whether entries were removed after the last preview was made.
+    is_outdated: bool,
+}
+
+impl PreviewRecords {
+    /// Notes a record that an opening has found.
+    pub(super) fn on_found(&mut self, key: Key<'_>) {
+        self.has_base |= matches!(key, Key::Preview);
+        self.has_patch |= matches!(key, Key::PreviewPatch);
+    }
+
+    /// Notes that the records may hold data that the store no longer has.
+    pub(super) fn invalidate(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Takes a preview that includes all batches so far.
+    pub(super) fn replace(&mut self, preview: Preview) {
+        let base = preview.base.or_else(|| self.waiting.take()?.base);
+        self.waiting = Some(Preview { base, ..preview });
+        self.is_outdated = false;
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
+    }
+
+    /// Adds the waiting preview to a transaction, unless the disk has no state yet. Deletes an
+    /// outdated patch. The base stays, because the next patch usually follows at once.
+    pub(super) fn write(&mut self, has_state: bool, transaction: &mut Transaction) {
+        if let Some(Preview { base, patch }) = self.waiting.take().filter(|_| has_state) {
+            if let Some(base) = base {
+                transaction.put(Key::Preview, base);
+                self.has_base = true;
+            }
+            transaction.put(Key::PreviewPatch, patch);
+            self.has_patch = true;
+        }
+        if self.is_outdated && mem::take(&mut self.has_patch) {
+            transaction.delete(Key::PreviewPatch);
+        }
+    }
+
+    /// Deletes a base without a patch, in the transaction that truncates the journal.
+    pub(super) fn on_truncated(&mut self, transaction: &mut Transaction) {
+        if !self.has_patch && mem::take(&mut self.has_base) {
+            transaction.delete(Key::Preview);
+        }
     }
 }

@@ -163,7 +163,11 @@ impl DiskReader {
     /// holds no valid replica.
     pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
         let parsed = match RecordKey::parse(key) {
-            Ok(RecordKey::Preview | RecordKey::PreviewPatch | RecordKey::List(_)) => return Ok(()),
+            Ok(parsed @ (RecordKey::Preview | RecordKey::PreviewPatch)) => {
+                self.layout.preview.on_found(parsed);
+                return Ok(());
+            }
+            Ok(RecordKey::List(_)) => return Ok(()),
             Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
             Ok(RecordKey::Part(..)) => return Ok(()),
             // These may be written before the first commit.

@@ -16,7 +16,9 @@ impl Node {
     pub(super) fn persist(&mut self, now: Timestamp) {
         let preview = self.replica.with_disk(DiskState::take_preview);
         let Some(writer) = &mut self.writer else { return };
-        preview.into_iter().for_each(|preview| writer.set_preview(preview));
+        if let Some(preview) = preview {
+            writer.set_preview(preview, self.replica.with_disk(|disk, _| disk.take_batches()));
+        }
         if writer.takes_files()
             && let Some(transaction) = self.replica.with_files(|files, _, now| files.take_transaction(now))
         {

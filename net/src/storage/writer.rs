@@ -141,8 +141,11 @@ impl StorageWriter {
         self.planner.has_preview()
     }
 
-    /// Writes a preview with the next transaction.
-    pub(crate) fn set_preview(&mut self, preview: Preview) {
+    /// Writes a preview with the next transaction. `batches` are the new ones that it includes.
+    pub(crate) fn set_preview(&mut self, preview: Preview, batches: Vec<(BatchId, Batch)>) {
+        for (id, batch) in batches {
+            self.planner.push(id, batch);
+        }
         self.planner.set_preview(preview);
     }
 

@@ -7,8 +7,8 @@ import { GossipStoreError } from '../../replicated-store.js';
 import type { Access } from '../../writes/writer.js';
 import { type Scrubber, scrubberOf } from './scrubber.js';
 
-/** The update of a scrub. The engine stores it only if another write has replaced the original. */
-const NO_EDIT = Uint8Array.of(0, 0);
+/** The update of a scrub. With it, the engine stores only the compaction, at its original's time. */
+const NO_EDIT = new Uint8Array();
 
 /** How many rows are listed at once, and how many documents share the wait for the disk. */
 const PAGE_ROWS = 1_000;
@@ -30,27 +30,29 @@ export async function scrubCollection(documents: CollectionDocuments, access: Ac
   const known = byCollection.get(documents.collection);
   const clean = new Set<string>();
   const slice = new TimeSlice();
-  for (let from: string | undefined = ''; from !== undefined;) {
-    const { listed, next } = await list(documents, from, access);
-    const unknown: Listed[] = [];
-    for (const document of listed) {
-      if (document.version && known?.has(document.version)) clean.add(document.version);
-      else unknown.push(document);
+  // The second selection has the updates that were concurrent with a delete of their row.
+  for (const select of ['rows', 'conflicts'] as const)
+    for (let from: string | undefined = ''; from !== undefined;) {
+      const { listed, next } = await list(documents, select, from, access);
+      const unknown: Listed[] = [];
+      for (const document of listed) {
+        if (document.version && known?.has(document.version)) clean.add(document.version);
+        else unknown.push(document);
+      }
+      const wereClean = new Set<string | undefined>();
+      for (let at = 0; at < unknown.length; at += DOCUMENTS_AT_ONCE) {
+        const group = unknown.slice(at, at + DOCUMENTS_AT_ONCE);
+        // All end before a failure is passed on, because the caller's turn ends with it.
+        const scrubs = group.map(async (one) => (await scrubDocument(one, access)) && wereClean.add(one.version));
+        await Promise.allSettled(scrubs);
+        await Promise.all(scrubs);
+        if (slice.isExpired()) await slice.yield();
+      }
+      // A read has seen the listed version only if the document still has that.
+      const after = wereClean.size > 0 ? (await list(documents, select, from, access)).listed : [];
+      for (const { version } of after) if (version && wereClean.has(version)) clean.add(version);
+      from = next;
     }
-    const wereClean = new Set<string | undefined>();
-    for (let at = 0; at < unknown.length; at += DOCUMENTS_AT_ONCE) {
-      const group = unknown.slice(at, at + DOCUMENTS_AT_ONCE);
-      // All end before a failure is passed on, because the caller's turn ends with it.
-      const scrubs = group.map(async (one) => (await scrubDocument(one, access)) && wereClean.add(one.version));
-      await Promise.allSettled(scrubs);
-      await Promise.all(scrubs);
-      if (slice.isExpired()) await slice.yield();
-    }
-    // A read has seen the listed version only if the document still has that.
-    const after = wereClean.size > 0 ? (await list(documents, from, access)).listed : [];
-    for (const { version } of after) if (version && wereClean.has(version)) clean.add(version);
-    from = next;
-  }
   byCollection.set(documents.collection, clean);
 }
 
@@ -71,12 +73,7 @@ export async function scrubDocument({ collection, id, field }: DocumentPlace, ac
       else if (bytes) known.push(updateId);
     }
     if (writes.length === 0) return round === 0 && known.length === updates.length;
-    try {
-      await access.commit({ writes });
-    } catch (error) {
-      if ((error as GossipStoreError).code === 'NoSuchRow') return false;
-      throw error;
-    }
+    await access.commit({ writes });
   }
   throw new GossipStoreError(
     'TransactionConflict',
@@ -85,9 +82,14 @@ export async function scrubDocument({ collection, id, field }: DocumentPlace, ac
 }
 
 /** Returns the documents in a page of rows, and the position of the next page. */
-async function list({ collection, fields }: CollectionDocuments, from: string, { read }: Access) {
+async function list(
+  { collection, fields }: CollectionDocuments,
+  select: 'rows' | 'conflicts',
+  from: string,
+  { read }: Access,
+) {
   const request = { collection, columns: [], from, until: END, reverse: false, limit: PAGE_ROWS };
-  const { rows, last } = await read({ call: 'query', ...request, select: 'rows', isExpected: true });
+  const { rows, last } = await read({ call: 'query', ...request, select, isExpected: true });
   const documentsOf = (row: EncodedRow): Listed[] =>
     'problem' in row
       ? fields.map((field) => ({ collection, id: row.id, field }))

@@ -74,7 +74,10 @@ impl Needed {
                     let has_properties = entries.iter().any(|entry| is_property(&row, entry));
                     for entry in entries {
                         let difference = differences.get(&*row.register_of(&entry.key));
-                        if difference.is_some_and(|difference| !difference.added.is_empty()) {
+                        // A scrub gives an added update another key.
+                        let may_be_scrubbed = row.update_of(&entry.key).is_some()
+                            && differences.get(row.head()).is_some_and(|head| !head.added.is_empty());
+                        if may_be_scrubbed || difference.is_some_and(|difference| !difference.added.is_empty()) {
                             self.for_undo.insert(entry.dot, entry.clone());
                         }
                         // The digests of an object that comes back may be those of initial values.

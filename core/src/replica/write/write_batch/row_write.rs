@@ -66,7 +66,8 @@ impl NewRow {
 pub struct DocumentEdit {
     /// The name of the field.
     pub field: Key,
-    /// The new update.
+    /// The new update. If it is empty, this is a *scrub*: only the compaction is stored, with the
+    /// time of the updates that it replaces, and also among the leftovers of a deleted row.
     pub update: Value,
     /// Stored instead of `update`, if the document still has all updates that it replaces.
     pub compaction: Option<Compaction>,
@@ -92,6 +93,7 @@ pub(super) fn apply(
         RowAction::Insert(new) if !exists => insert(draft, row, new, writer),
         RowAction::Insert(new) if new.if_missing => Ok(()),
         RowAction::Insert(_) => Err(CommandError::RowExists { row: row.clone() }),
+        RowAction::Append(edit) if edit.update.is_empty() => scrub(draft, row, edit),
         RowAction::Append(edit) if exists => append(draft, row, edit),
         RowAction::Update(changes) | RowAction::Upsert(changes) if exists => update(draft, row, changes, writer),
         RowAction::Update(_) | RowAction::Append(_) => Err(CommandError::NoSuchRow { row: row.clone() }),
@@ -216,6 +218,28 @@ fn append(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), Co
         _ => &edit.update,
     };
     put_update(draft, row, &edit.field, update, &mut changes)?;
+    commit(draft, changes)
+}
+
+fn scrub(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), CommandError> {
+    let Compaction { merged, replaces } = edit.compaction.as_ref().ok_or(CommandError::Malformed)?;
+    let stored = |id: &Key| draft.siblings(&row.update(&edit.field, id));
+    let latest = replaces.iter().flat_map(stored).max_by_key(|entry| entry.hlc);
+    // A copy of updates that were deleted meanwhile would bring them back.
+    let Some(latest) = latest.filter(|_| replaces.iter().all(|id| !stored(id).is_empty())) else {
+        return Ok(());
+    };
+    if merged.len() > ROW_BYTES_MAX {
+        return Err(CommandError::RowTooLarge { bytes: merged.len() });
+    }
+    let copy = Entry {
+        key: rows::update_key(row, &edit.field, merged),
+        value: merged.clone().into(),
+        ..latest.clone()
+    };
+    let mut changes = Changes::default();
+    changes.remove(replaces.iter().flat_map(stored).chain(draft.siblings(&copy.key)));
+    changes.put_copies(&[copy]);
     commit(draft, changes)
 }
 

@@ -111,11 +111,21 @@ impl Undo<'_, '_> {
                 Subtotal::of(siblings).total == added.unwrap_or_default().total
             }
             Place::Field(_, Part::Start) => true,
-            _ => siblings.iter().all(|entry| self.was_added(entry)),
+            _ => siblings
+                .iter()
+                .all(|entry| self.was_added(entry) || self.is_scrub_of_added(entry)),
         });
         let is_own = entries.iter().all(|entry| self.writer.owns(entry));
         let exists = self.row.exists(entries);
         exists && is_own && are_all_added
+    }
+
+    /// Returns whether an entry has replaced an update of a document that the batch has added. A
+    /// scrub keeps the timestamp, while an edit gets a later one.
+    fn is_scrub_of_added(&self, entry: &Entry) -> bool {
+        let is_update = |entry: &Entry| self.row.update_of(&entry.key).is_some();
+        let mut added = self.differences.values().flat_map(|difference| &difference.added);
+        is_update(entry) && added.any(|added| added.hlc == entry.hlc && is_update(added))
     }
 
     /// Reverses updates, register by register.
