@@ -32,7 +32,16 @@ const CONSUMERS = { ...IN_CHROMIUM, parts: [...IN_NODE.parts, 'inspector'], isPu
 /** These Rust tests mostly wait for sockets and processes, so they run beside the others. */
 const WAITING = ['network::', 'command::'];
 /** These compute for 10 seconds or more, and `npm test` leaves them to `.ci/run`. */
-const HEAVY = ['model::', 'simulation::', 'large_group', 'flood', 'attacks::', 'same_seed', 'exchange_everything'];
+const HEAVY = [
+  'model::',
+  'simulation::',
+  'large_group',
+  'flood',
+  'attacks::',
+  'same_seed',
+  'exchange_everything',
+  'uploads_the_store_once',
+];
 /** The ignored tests that belong to the soak. The other ones belong to the gate. */
 const LARGE_SCOPE = 'large_scope';
 const LARGE_NETWORKS = ['_1_000_relays', '_200_members'];

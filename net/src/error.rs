@@ -200,6 +200,11 @@ pub enum ImportError {
         "this is the backup of another store, and nothing was changed; to replace the data for all members nevertheless, pass `fromOtherStore: true` (command line: --from-other-store)"
     )]
     OtherStore,
+    /// The file has pruned rows, which no admin of this store has allowed. Nothing was changed.
+    #[error(
+        "the backup has rows in a format that this store does not use yet, and nothing was changed; let an admin import it"
+    )]
+    NeedsAdmin,
     /// The file was read, but merging it into the store failed.
     #[error("{0}")]
     Store(#[from] StoreError),

@@ -161,6 +161,7 @@ impl From<ImportError> for Failure {
     fn from(error: ImportError) -> Self {
         let code = match error {
             ImportError::File(_) | ImportError::OtherStore => "InvalidFile",
+            ImportError::NeedsAdmin => "NotAllowed",
             ImportError::System { .. } => "EngineUnavailable",
             ImportError::Store(error) => return error.into(),
             _ => return Self::internal(error),

@@ -42,6 +42,18 @@ describe.each([true, false])('with `mailbox: %s`', (mailbox) => {
       await expect.poll(() => store.status.peers.map(({ inSync }) => inSync)).toEqual([true]);
   });
 
+  it('prunes what ddb4f455 has replaced, which is outdated from then on @soak', SLOW, async () => {
+    const { released, open, enter } = await setUp('ddb4f455', mailbox);
+    const owner = await open(GossipStore);
+    const member = await enter(released, await owner.link());
+    await member.collection('notes').insert({ id: 'trip', likes: 1, note: 'door code' });
+    await member.collection('notes').update('trip', { likes: 2, note: undefined });
+    await expect.poll(() => likes(owner)).toBe(2);
+    expect(await (await owner.export()).text()).not.toContain('door code');
+    await expect.poll(() => member.status.outdated).toBe(true);
+    expect(await likes(member)).toBe(2);
+  });
+
   it.each([false, true])('lets a member of ddb4f455 leave; after an outage: %s @soak', SLOW, async (wasOffline) => {
     const { released, open, enter } = await setUp('ddb4f455', mailbox);
     const owner = await open(GossipStore);

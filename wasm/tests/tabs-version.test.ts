@@ -37,6 +37,7 @@ const HASHES: Record<number, string> = {
   40: 'e8242188c71212d2',
   41: 'ae8e3c3d4649e248',
   42: '11108c4e3d34d407',
+  43: '11108c4e3d34d407',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

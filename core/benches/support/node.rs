@@ -162,13 +162,18 @@ fn name(input: &Input) -> &'static str {
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost | Input::IgnoreCopies { .. } => "mailbox",
         Input::AwaitValues { .. } => "await",
         Input::SetRights(_)
+        | Input::SetCutoffs(_)
+        | Input::AllowPruning
         | Input::WriterRemoved
         | Input::Reset
         | Input::MailboxRead { .. }
         | Input::StoreRoster(_) => "roster",
-        Input::Tick | Input::BundleSaved | Input::Expire | Input::RelayClock { .. } | Input::ClockSetBack { .. } => {
-            "tick"
-        }
+        Input::Tick
+        | Input::BundleSaved
+        | Input::Expire
+        | Input::DeleteExpired
+        | Input::RelayClock { .. }
+        | Input::ClockSetBack { .. } => "tick",
     }
 }
 

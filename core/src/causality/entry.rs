@@ -51,14 +51,6 @@ pub struct EntryRef<'a> {
 }
 
 impl Entry {
-    /// Returns whether this is the other entry, or a copy that an undo or a restore has made of it.
-    ///
-    /// A copy has a new dot and keeps its timestamp. But concurrent writes can have the same
-    /// timestamp, so the values have to be equal, too.
-    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
-        self.hlc == other.hlc && self.key == other.key && self.value == other.value
-    }
-
     /// Borrows the entry.
     pub fn as_ref(&self) -> EntryRef<'_> {
         EntryRef {

@@ -141,7 +141,12 @@ impl TxnHasher {
 /// The salt is drawn for each comparison, and the event's hash is hashed again with it. Without a
 /// salt, an attacker could prepare two events with equal fingerprints within minutes, since a
 /// fingerprint has only 8 bytes.
+///
+/// That of a hollow entry is 0 and is not compared: the other replica may still have its value.
 pub fn event_fingerprint(salt: u64, entry: &EntryRef<'_>) -> u64 {
+    if entry.value.is_hollow() {
+        return 0;
+    }
     let hash = put_hash(
         &mut Vec::new(),
         entry.hlc,

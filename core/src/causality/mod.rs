@@ -22,6 +22,7 @@ mod frontier;
 mod hash;
 mod small_list;
 mod stored_value;
+mod succession;
 mod vector;
 
 pub use context::Context;
@@ -33,4 +34,5 @@ pub use hash::{TxnHasher, event_fingerprint};
 pub use small_list::{Dots, SmallList, Tips};
 pub(crate) use stored_value::first_occurrences;
 pub use stored_value::{ContentId, StoredValue, ValueRef, distinct};
+pub(crate) use succession::{HOLLOW, Succession};
 pub use vector::VersionVector;

@@ -53,6 +53,8 @@ struct PartialBatch {
 pub(super) enum BatchItem<'a> {
     /// An entry is dead after the batch.
     Removed(&'a Removed),
+    /// An entry has lost its value to a successor.
+    Hollowed(&'a Removed),
     /// An entry became live, or its missing value has arrived.
     Written(&'a Entry),
     /// The record of a dead event, and the dots that it had removed.
@@ -165,7 +167,7 @@ impl PartialBatch {
                 mark_named(removes);
                 events.push_dead(*dot, removes);
             }
-            BatchItem::Skipped => {}
+            BatchItem::Hollowed(_) | BatchItem::Skipped => {}
         }
         on_item(&item);
         Some(item.weight())
@@ -179,7 +181,8 @@ impl PartialBatch {
 }
 
 impl<'a> BatchItem<'a> {
-    /// Returns the item at an index, in the order `removed`, `entries`, `restored`, `records`.
+    /// Returns the item at an index, in the order `removed`, `entries`, `restored`, `hollowed`,
+    /// `records`.
     ///
     /// A batch can both add and remove an entry. Such an entry must not be encoded as live: if the
     /// batch is split, its removal may be in an earlier commit, and a reader would then keep it.
@@ -189,6 +192,7 @@ impl<'a> BatchItem<'a> {
             removed,
             entries,
             restored,
+            hollowed,
             records,
             ..
         } = batch;
@@ -210,12 +214,16 @@ impl<'a> BatchItem<'a> {
             });
         }
         at -= restored.len();
+        if let Some(hollowed) = hollowed.get(at) {
+            return Some(Self::Hollowed(hollowed));
+        }
+        at -= hollowed.len();
         records.get(at).map(|(dot, removes)| Self::Record(*dot, removes))
     }
 
     fn weight(&self) -> usize {
         let bytes = match self {
-            Self::Removed(_) | Self::Skipped => 0,
+            Self::Removed(_) | Self::Hollowed(_) | Self::Skipped => 0,
             Self::Written(entry) => entry.key.len() + entry.value.loaded().map_or(0, |value| value.len()),
             Self::Record(_, removes) => size_of_val(&***removes),
         };

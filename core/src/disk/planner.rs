@@ -312,7 +312,7 @@ impl StoragePlanner {
                     bodies.insert(*dot, RecordKey::Body(*dot).seal(large.to_vec()));
                 }
             }
-            BatchItem::Removed(removed) => {
+            BatchItem::Removed(removed) | BatchItem::Hollowed(removed) => {
                 pages.mark_dirty(&removed.key, next);
                 if removed.bytes > INLINE_BYTES_MAX {
                     // There may be a waiting record of this value, for example if it was lost and

@@ -13,10 +13,10 @@
 //!
 //! # Lifetime
 //!
-//! A record that is derived from entries does not outlive them. [`PreviewRecords`] owns that rule: a
-//! commit that removes entries either writes a new patch or deletes the stored one, and a base
-//! without a patch is deleted with the journal that holds those entries. The caller only has to keep
-//! removed data out of the bytes that it saves. Further caches belong into these records.
+//! A record that is derived from entries does not outlive them. [`PreviewRecords`] owns that rule:
+//! a commit that removes entries either writes a new patch or deletes the stored one, and a base
+//! without a patch is deleted with the journal that holds those entries. The caller only has to
+//! keep removed data out of the bytes that it saves. Further caches belong into these records.
 
 use alloc::vec::Vec;
 use core::{mem, ops::Range};

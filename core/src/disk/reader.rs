@@ -438,7 +438,10 @@ impl DiskReader {
                 self.idempotency_log.insert(request, &batch.refusals);
             }
             for entry in batch.entries {
-                self.added.insert(entry.dot, (entry, number));
+                let is_hollow = entry.value.is_hollow();
+                if let Some((former, _)) = self.added.insert(entry.dot, (entry, number)).filter(|_| is_hollow) {
+                    record_dead_body(&former, &mut self.layout.dead_bodies);
+                }
             }
             self.records.extend(batch.records);
             for dot in batch.removed {
@@ -467,13 +470,18 @@ impl DiskReader {
             if let Some(commit) = self.removed.get(&entry.dot) {
                 self.layout.outdated.push((entry.key.clone(), *commit));
                 record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
-            } else if let Some((restored, commit)) =
-                in_journal.filter(|(restored, _)| entry.deferred && !restored.deferred)
-            {
+                continue;
+            }
+            match in_journal {
+                Some((hollow, commit)) if hollow.value.is_hollow() && !entry.value.is_hollow() => {
+                    record_dead_body(&entry, &mut self.layout.dead_bodies);
+                    self.add_from_journal(hollow, commit);
+                }
                 // The value arrived after the page was written.
-                self.add_from_journal(restored, commit);
-            } else {
-                self.add(entry, true);
+                Some((restored, commit)) if entry.deferred && !restored.deferred => {
+                    self.add_from_journal(restored, commit);
+                }
+                _ => self.add(entry, true),
             }
         }
     }
@@ -523,7 +531,11 @@ impl DiskReader {
 /// Handles the removal of an entry: keeps the dots that its event had removed, and notes that the
 /// record of its large value must be deleted.
 fn record_removal(entry: Entry, records: &mut VecDeque<(Dot, Dots)>, dead_bodies: &mut Vec<Dot>) {
+    record_dead_body(&entry, dead_bodies);
     records.push_back((entry.dot, entry.removes));
+}
+
+fn record_dead_body(entry: &Entry, dead_bodies: &mut Vec<Dot>) {
     if entry.value.loaded().is_none() {
         dead_bodies.push(entry.dot);
     }

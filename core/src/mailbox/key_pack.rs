@@ -90,9 +90,19 @@ impl fmt::Debug for PackKey {
 }
 
 impl KeyPackWriter {
-    /// `seed` must be random.
-    pub(super) fn new(id: PackId, seed: &[u8; 32], older: &[PackKey], recipients: Vec<Recipient>, log: &Log) -> Self {
-        let key = PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key")));
+    /// `seed` must be random. A `stamp` ends the new key, which leaves 192 random bits.
+    pub(super) fn new(
+        id: PackId,
+        seed: &[u8; 32],
+        stamp: Option<[u8; 8]>,
+        older: &[PackKey],
+        recipients: Vec<Recipient>,
+        log: &Log,
+    ) -> Self {
+        let mut key = PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key")));
+        if let Some(stamp) = stamp {
+            key.0[24..].copy_from_slice(&stamp);
+        }
         let mut bytes = Vec::new();
         bytes.varint(recipients.len() as u64);
         let mut contents = Zeroizing::new(Vec::new());

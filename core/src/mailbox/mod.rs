@@ -36,5 +36,5 @@ pub use gossipstore_relay_protocol::{list::*, mailbox::*};
 pub use key_pack::KeyId;
 pub use keyring::Keyring;
 pub use known_list::KnownList;
-pub use packs::{Defect, Pack, Packs, Rotation, Sealed, Spooled, Upload};
+pub use packs::{Defect, Pack, Packs, Retirement, Rotation, Sealed, Spooled, Upload};
 pub use summary::VERSION as PACK_VERSION;

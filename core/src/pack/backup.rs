@@ -66,6 +66,8 @@ pub struct Export {
     /// A snapshot, which shares its values with the original.
     store: Store,
     evicted: OrderedMap<Dot, Value>,
+    /// The lowest version that reads its rows.
+    rows_version: u8,
     recorder: Recorder,
     file: Vec<u8>,
 }
@@ -76,6 +78,7 @@ pub struct Import {
     id: StoreId,
     file: Vec<u8>,
     head_bytes: usize,
+    is_pruned: bool,
     reader: PackReader,
     staged: Staged,
 }
@@ -85,6 +88,8 @@ pub struct Import {
 pub struct Backup {
     /// The store that it was exported from.
     pub store: StoreId,
+    /// Whether it has pruned rows, which only a store may take whose log allows pruning.
+    pub is_pruned: bool,
     /// Its events, for [`Input::Replay`](crate::replica::Input::Replay).
     pub replay: Replay,
 }
@@ -103,10 +108,18 @@ impl Export {
         let entries = store.entries(&Scan::default()).take_while(|_| !store.is_fully_loaded());
         let evicted =
             entries.filter_map(|entry| Some((entry.dot, value(&ValueRef::of(entry.dot, entry.key, entry.value)?)?)));
+        let evicted: OrderedMap<Dot, Value> = evicted.collect();
+        let is_pruned =
+            rows::has_pruned_rows(store) || evicted.values().any(|value| rows::is_pruned(&value.clone().into()));
         Self {
             id,
             store: store.clone(),
-            evicted: evicted.collect(),
+            evicted,
+            rows_version: if is_pruned {
+                rows::VERSION
+            } else {
+                rows::UNPRUNED_VERSION
+            },
             recorder: Recorder::new(None, Arc::default(), store, BUNDLE_BYTES),
             file: vec![0; HEAD_BYTES],
         }
@@ -125,7 +138,7 @@ impl Export {
         let PackRoot { index_length, hash, .. } = recorded?.root;
         let mut head = [
             &MAGIC[..],
-            &[VERSION, rows::VERSION],
+            &[VERSION, self.rows_version],
             &self.id.0,
             &index_length.to_le_bytes(),
             &hash,
@@ -182,6 +195,7 @@ impl Import {
             // A backup has one session, which must be its last chunk.
             Ok(Chunk::Session(recording)) if self.reader.next_span(None, 0).is_none() => Ok(Some(Backup {
                 store: self.id,
+                is_pruned: self.is_pruned,
                 replay: Replay::Backup(recording, mem::take(&mut self.staged)),
             })),
             _ => Err(BackupError::Damaged),
@@ -214,9 +228,11 @@ impl Import {
         }
         let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new())?;
         reader.read_index(&pack[reader.index_range().start as usize..])?;
+        let is_pruned = head_bytes == HEAD_BYTES && head[MAGIC.len() + 1] > rows::UNPRUNED_VERSION;
         Ok(Self {
             id,
             file,
+            is_pruned,
             head_bytes,
             reader,
             staged: Staged::default(),

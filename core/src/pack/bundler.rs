@@ -97,7 +97,11 @@ impl Bundler {
 
     fn write(&mut self, entry: EntryRef<'_>) {
         let loaded = self.loaded.remove(&entry.dot).flatten().map(StoredValue::from);
-        let value = loaded.as_ref().unwrap_or(entry.value);
+        // The entry may have become hollow during the read.
+        let value = loaded
+            .as_ref()
+            .filter(|_| !entry.value.is_hollow())
+            .unwrap_or(entry.value);
         match value.loaded() {
             Some(large) if large.len() > INLINE_VALUE_BYTES_MAX => {
                 // `fill` writes the bytes as pieces. The event of each piece has only the hash and

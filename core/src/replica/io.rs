@@ -80,8 +80,14 @@ pub enum Input {
         /// Whether it may write. Only writers are asked for events, and only they count as a copy.
         is_writer: bool,
     },
+    /// Lets the replica prune rows on its own, because the membership log allows that.
+    AllowPruning,
+    /// Deletes the expired entries without the usual delay, if a relay has reported its time.
+    DeleteExpired,
     /// Sets the rights of this device. A replica begins as a writer.
     SetRights(Rights),
+    /// Sets the cutoffs of the present admins, each in seconds since 1970.
+    SetCutoffs(Vec<(MemberId, u64)>),
     /// A member has lost the right to write. All events that have arrived and are not applied yet
     /// are dropped, because it may have sent them.
     WriterRemoved,

@@ -19,6 +19,7 @@
 #[cfg(feature = "sim")]
 mod bounds;
 mod config;
+mod cutoffs;
 mod error;
 mod inbox;
 mod io;
@@ -54,6 +55,7 @@ pub use self::{
     },
 };
 use self::{
+    cutoffs::Cutoffs,
     inbox::{INPUT_BYTES_MAX, Inbox},
     peers::{
         digests::Digests,
@@ -133,6 +135,7 @@ pub struct Replica {
     fetcher: ValueFetcher,
     upkeep: Upkeep,
     presences: Presences,
+    cutoffs: Cutoffs,
 }
 
 /// The schedules of the changes that a replica makes on its own.
@@ -143,6 +146,8 @@ struct Upkeep {
     lost_values: usize,
     crowded: CrowdedKeys,
     expiry: Expiry,
+    /// See [`Input::AllowPruning`].
+    may_prune: bool,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
     reload: ReloadState,
@@ -171,6 +176,7 @@ impl Replica {
             fetcher: ValueFetcher::default(),
             upkeep: Upkeep::default(),
             presences: Presences::new(config.member, PresenceHost::of(&config.seed)),
+            cutoffs: Cutoffs::default(),
             random,
             config,
         }
@@ -201,6 +207,7 @@ impl Replica {
             Input::Expire => {}
             Input::ClockSetBack { by_ms } => self.on_clock_set_back(by_ms, now),
             Input::SetRights(rights) => self.commands.rights = rights,
+            Input::SetCutoffs(cutoffs) => self.cutoffs.stated = cutoffs,
             Input::StoreRoster(record) => self.store_roster(record),
             Input::DeclineBacklogs { until } => self.sessions.replaying_until = until,
             Input::StorageRecovered => self.durability.on_recovered(),
@@ -232,6 +239,7 @@ impl Replica {
         // A write may have removed the last missing value. A merge reports its progress first.
         if self.merge.is_none() {
             self.end_complete_backlog();
+            self.release_held_requests(now);
         }
     }
 
@@ -271,6 +279,8 @@ impl Replica {
                     is_writer,
                 } => self.on_peer_up(peer, PeerKind::of_member(is_writer), member, now),
                 Input::WriterRemoved => self.on_writer_removed(now),
+                Input::AllowPruning => self.allow_pruning(),
+                Input::DeleteExpired => self.hasten_deletion(now),
                 Input::Reset => self.reset(now),
                 Input::MailboxRead { vector } => self.on_mailbox_read(&vector, now),
                 Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
@@ -305,6 +315,7 @@ impl Replica {
                 | Input::Expire
                 | Input::ClockSetBack { .. }
                 | Input::SetRights(_)
+                | Input::SetCutoffs(_)
                 | Input::StoreRoster(_)
                 | Input::DeclineBacklogs { .. }
                 | Input::StorageRecovered

@@ -12,6 +12,10 @@ use crate::{
 const DEFAULT_USES: u32 = 10;
 const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
+/// How many default invitations an admin makes within half of their time. An app that shows a link
+/// after each edit would otherwise fill the log.
+const RECENT_DEFAULTS_MAX: usize = 4;
+
 /// The most witness statements of an invitation: the inviter's key, and for each of 16 relays its
 /// own key and the access key of its mailbox. Without a limit, a hostile relay could fill the
 /// inviter's policy by showing a new key at each visit.
@@ -26,7 +30,7 @@ impl Roster {
         Terms {
             role,
             uses: DEFAULT_USES,
-            expires: self.earliest_seconds(now) + DEFAULT_SECONDS,
+            expires: self.invitation_time(now) + DEFAULT_SECONDS,
         }
     }
 
@@ -58,8 +62,8 @@ impl Roster {
     }
 
     /// Returns an invitation for writers: an earlier one with the default terms while half of its
-    /// time and uses are left, or else a new one. Other members than admins get the one that they
-    /// came by.
+    /// time and uses are left and no cutoff follows it, or else a new one. Other members than
+    /// admins get the one that they came by.
     ///
     /// # Errors
     /// If this member is no admin, and its own invitation has ended.
@@ -87,7 +91,17 @@ impl Roster {
                 // still applies. It needs a new invitation to come back.
                 && self.log.joins_by(earlier.id).all(|join| self.log.role(&join.draft.member).is_some())
         };
-        match self.log.invitations().iter().find(is_reusable) {
+        let reusable = Vec::from_iter(self.log.invitations().iter().filter(is_reusable));
+        // The holder of one from before a cutoff may have kept the packs with the dead data.
+        let is_fit = |earlier: &&&LoggedInvitation| {
+            earlier.terms.expires >= self.last_cutoff().saturating_add(DEFAULT_SECONDS)
+                || reusable.len() >= RECENT_DEFAULTS_MAX
+        };
+        match reusable
+            .iter()
+            .filter(is_fit)
+            .max_by_key(|earlier| earlier.terms.expires)
+        {
             Some(earlier) => Ok(self.keys.ticket(earlier.nonce, earlier.terms)),
             None => self.invite(terms, nonce, now),
         }
@@ -119,8 +133,7 @@ impl Roster {
     }
 
     /// Adds missing witnesses to this admin's usable invitations. An invitation that was made
-    /// offline may lack the keys of the relays, which could then attest no join by it. These are
-    /// the only statements that a device signs without a call by the application.
+    /// offline may lack the keys of the relays, which could then attest no join by it.
     pub(super) fn update_witnesses(&mut self, now: Timestamp) {
         if self.check_admin().is_err() {
             return;

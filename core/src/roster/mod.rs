@@ -13,6 +13,7 @@
 
 mod access;
 mod changes;
+mod cleanup;
 mod delegated;
 mod envelope;
 mod error;
@@ -77,6 +78,8 @@ pub struct Roster {
     refusal: Option<Refusal>,
     /// The last [`Input::SetRights`].
     fed_rights: Option<Rights>,
+    /// The last [`Input::SetCutoffs`].
+    fed_cutoffs: Vec<(MemberId, u64)>,
     links: OrderedMap<Peer, Link>,
     throttle: Throttle,
     /// See [`Self::set_relay_witnesses`].
@@ -140,6 +143,7 @@ impl Roster {
             access: Access::Joining,
             refusal: None,
             fed_rights: None,
+            fed_cutoffs: Vec::new(),
             links: OrderedMap::new(),
             throttle: Throttle::default(),
             relay_witnesses: Some(Vec::new()),
@@ -160,6 +164,7 @@ impl Roster {
         // The stored data are those of the stored log's keys.
         roster.outputs.clear();
         roster.update_access(now);
+        roster.feed_cleanup(false);
         roster.take_first_name(now);
         // `None` means that the store has no mailboxes, and makes writers the witnesses of this
         // admin's invitations. That is not known yet, and the steps above can sign witnesses. So
@@ -369,6 +374,7 @@ impl Roster {
         self.keep_lost_notes(before.table().notes());
         self.follow_log();
         self.update_access(now);
+        self.feed_cleanup(before.allows_pruning());
         self.record.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
         self.store();
         self.announce(&before, source, now);

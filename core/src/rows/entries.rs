@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use super::{Register, RowKey, is_marker, take_expired};
+use super::{Register, RowKey, fold, is_marker, take_expired};
 use crate::{
     causality::{Entry, Key, StoredValue, Value, ValueRef},
     id::Dot,
@@ -39,6 +39,13 @@ pub type ValueSource<'a> = &'a mut dyn FnMut(&ValueRef) -> Loaded;
 pub(crate) fn entries_of(store: &Store, row: &RowKey) -> Vec<Entry> {
     let mut entries = live_entries(store, row);
     take_expired(row, &mut entries, store.hidden_until());
+    entries
+}
+
+/// Like [`entries_of`], with the successors folded into their predecessors.
+pub(crate) fn folded_entries(store: &Store, row: &RowKey) -> Vec<Entry> {
+    let mut entries = entries_of(store, row);
+    fold(&mut entries);
     entries
 }
 
@@ -91,8 +98,9 @@ pub(crate) fn stored_size<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> u
     sizes.fold(0, usize::saturating_add)
 }
 
-/// Puts the evicted values of the wanted entries in place. Returns `false` if some are pending.
-pub(super) fn load(entries: &mut [Entry], is_wanted: impl Fn(&Entry) -> bool, source: ValueSource<'_>) -> bool {
+/// Puts the evicted values of the wanted entries in place, and folds the successors. Returns
+/// `false` if some values are pending.
+pub(super) fn load(entries: &mut Vec<Entry>, is_wanted: impl Fn(&Entry) -> bool, source: ValueSource<'_>) -> bool {
     if stored_size(&*entries) > STORED_BYTES_MAX {
         return true;
     }
@@ -104,6 +112,7 @@ pub(super) fn load(entries: &mut [Entry], is_wanted: impl Fn(&Entry) -> bool, so
             Some(Loaded::Lost) | None => {}
         }
     }
+    fold(entries);
     is_complete
 }
 

@@ -6,10 +6,13 @@ use alloc::{borrow::Cow, vec::Vec};
 use super::{
     Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    digest, is_of_pin, released, siblings_in,
+    digest, is_inert, is_marker, is_of_pin,
+    key::removal_hash,
+    released, siblings_in,
 };
 use crate::{
     causality::{Entry, counter, first_occurrences},
+    id::Dot,
     time::Hlc,
 };
 
@@ -51,6 +54,8 @@ pub(crate) struct Container<'a> {
     whole: Candidate<'a>,
     /// Its own items, sorted by their encoded names.
     items: Vec<Pair<'a>>,
+    /// Its further elements, which removals name.
+    removed: Vec<Pair<'a>>,
 }
 
 impl<'a> Field<'a> {
@@ -82,7 +87,16 @@ impl<'a> Field<'a> {
     /// Returns the values of the field, the winner first. There are none if it is missing.
     pub(crate) fn values(&self) -> Result<Vec<Shown<'a>>, Unreadable> {
         let wholes = self.whole_values()?;
-        let mut values = Vec::from_iter(wholes.iter().map(|one| (one.value.into(), one.entry)));
+        let mut values = Vec::new();
+        for (rank, whole) in wholes.iter().enumerate() {
+            // The items are merged into the winner below.
+            let value = if rank == 0 {
+                whole.shown()
+            } else {
+                self.completed(whole)?
+            };
+            values.push((value, whole.entry));
+        }
         if self.parts().is_empty() {
             return Ok(values);
         }
@@ -196,13 +210,46 @@ impl<'a> Field<'a> {
         if found.is_empty() {
             found.extend(self.start()?.filter(is_of_kind));
         }
-        let containers = found.into_iter().map(|mut whole| {
-            // An element has no value that could be in conflict.
-            whole.is_weak |= kind == Item::Element;
-            let items = items_of(whole.value).ok_or(Unreadable::Malformed)?;
-            Ok(Container { whole, items })
+        found.into_iter().map(|whole| self.container(kind, whole)).collect()
+    }
+
+    /// Returns the embedded values that entries have replaced, each by the entry that embeds it.
+    /// One that is only an item of the field also has its encoded name.
+    pub(super) fn dead_values(&self) -> Vec<(Dot, Option<Vec<u8>>)> {
+        let mut live = self.whole.unreplaced();
+        if self.whole.latest().is_none() {
+            live.extend(&self.hidden_seeds);
+        }
+        live.sort_unstable_by_key(|one| one.entry.dot);
+        let initial = self.whole.embedded.iter().chain(&self.hidden_seeds);
+        let replaced = initial.filter(|one| {
+            live.binary_search_by_key(&one.entry.dot, |other| other.entry.dot)
+                .is_err()
         });
-        containers.collect()
+        let replaced = replaced.filter(|one| self.whole.was_set_after(one));
+        let mut dead = Vec::from_iter(replaced.map(|one| (one.entry.dot, None)));
+        if !self.parts().iter().any(|entry| self.part(entry).is_of_items()) {
+            return dead;
+        }
+        live.extend(self.whole.entries.iter().filter_map(|entry| Candidate::of(entry)));
+        let wholes = self.whole_values().unwrap_or_default();
+        for kind in [Item::Property, Item::Element] {
+            // Items apply to the first value of their type only. A conflict shows all others whole.
+            let first = wholes.iter().find(|one| Item::of(one.value) == Some(kind));
+            let equals = live.iter().filter(|one| first.is_some_and(|first| first.equals(one)));
+            for container in equals.filter_map(|whole| self.container(kind, *whole).ok()) {
+                let mut names = Vec::from_iter(container.removed.iter().map(|(name, _)| name.to_vec()));
+                if kind == Item::Property {
+                    let is_replaced = |item: &Register<'_>| {
+                        item.unreplaced().len() < item.embedded.len() && item.was_set_after(&container.whole)
+                    };
+                    let items = self.items(kind, Some(&container)).into_iter();
+                    names.extend(items.filter(|(_, item)| is_replaced(item)).map(|(name, _)| name));
+                }
+                dead.extend(names.into_iter().map(|name| (container.whole.entry.dot, Some(name))));
+            }
+        }
+        dead
     }
 
     /// Returns whether a seed has an item with this encoded name. Its value may be hidden now, and
@@ -229,6 +276,49 @@ impl<'a> Field<'a> {
         let mut items = Vec::from_iter(items);
         items.sort_by(|(one, _), (other, _)| one.cmp(other));
         items
+    }
+
+    /// Returns a value whose pruned properties are filled in with those that have replaced them.
+    fn completed(&self, whole: &Candidate<'a>) -> Result<Cow<'a, [u8]>, Unreadable> {
+        let Some(mut pairs) = whole.origin.and_then(|_| cbor::pairs(whole.value)) else {
+            return Ok(whole.value.into());
+        };
+        for (name, register) in self.items(Item::Property, None) {
+            if let Ok(at) = pairs.binary_search_by(|(other, _)| other[..].cmp(&name))
+                && pairs[at].1 == cbor::UNDEFINED
+                && let Some(winner) = register.values()?.first()
+            {
+                pairs[at].1 = winner.value;
+            }
+        }
+        pairs.retain(|(_, value)| *value != cbor::UNDEFINED);
+        Ok(cbor::encode_map(&pairs).into())
+    }
+
+    fn container(&self, kind: Item, mut whole: Candidate<'a>) -> Result<Container<'a>, Unreadable> {
+        let mut items = items_of(whole.value).ok_or(Unreadable::Malformed)?;
+        let mut removed = Vec::new();
+        if kind == Item::Element {
+            // An element has no value that could be in conflict.
+            whole.is_weak = true;
+            // The keys are sorted, and so are their hashes.
+            let hashes = Vec::from_iter(
+                self.removals()
+                    .filter(|(_, entry)| !is_inert(entry))
+                    .map(|(hash, _)| hash),
+            );
+            let is_removed = |name: &[u8]| !hashes.is_empty() && hashes.binary_search(&&*removal_hash(name)).is_ok();
+            removed.extend(items.extract_if(.., |(name, _)| is_removed(name)));
+        }
+        Ok(Container { whole, items, removed })
+    }
+
+    /// Iterates over the markers and traces of removed elements, each with the hash of its element.
+    fn removals(&self) -> impl Iterator<Item = (&'a str, &'a Entry)> {
+        self.parts().iter().filter_map(|entry| match self.part(entry) {
+            Part::Removal(hash) if is_marker(entry) => Some((hash, entry)),
+            _ => None,
+        })
     }
 
     fn add_increments(&self, values: &mut Vec<Shown<'a>>) -> Result<(), Unreadable> {
@@ -271,11 +361,15 @@ impl<'a> Field<'a> {
             items.push((name, register.values()?));
         }
         // Markers and traces alone change a whole value, and show the start of a missing field.
-        let is_shown = container.is_some() && (wholes.is_empty() || whole.is_some() && !items.is_empty());
+        let has_items = !items.is_empty() || kind == Item::Element && self.removals().next().is_some();
+        let is_shown = container.is_some() && (wholes.is_empty() || whole.is_some() && has_items);
         if !is_shown && items.iter().all(|(_, values)| values.is_empty()) {
             return Ok(Vec::new());
         }
         let mut kept = container.map_or_default(|container| container.items);
+        if whole.is_some_and(|whole| whole.origin.is_some()) {
+            kept.retain(|(_, value)| *value != cbor::UNDEFINED);
+        }
         kept.retain(|(name, _)| items.binary_search_by(|(other, _)| other[..].cmp(name)).is_err());
         let most_disputed = items.iter().map(|(_, values)| values).max_by_key(|values| values.len());
         let writers = match most_disputed.filter(|values| kind == Item::Property && values.len() > 1) {
@@ -313,7 +407,18 @@ impl<'a> Container<'a> {
     pub(crate) fn get(&self, name: &[u8]) -> Option<Candidate<'a>> {
         let at = self.items.binary_search_by_key(&name, |(other, _)| other).ok()?;
         let value = self.items[at].1;
-        (value != cbor::UNDEFINED).then_some(Candidate { value, ..self.whole })
+        let origin = None;
+        (value != cbor::UNDEFINED).then_some(Candidate {
+            value,
+            origin,
+            ..self.whole
+        })
+    }
+
+    /// Returns whether it has or had an item with this encoded name. A concurrent successor may
+    /// still have the value of a pruned property.
+    pub(crate) fn had(&self, name: &[u8]) -> bool {
+        self.items.binary_search_by_key(&name, |(other, _)| other).is_ok()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Candidate, Field, RowKey, Unreadable, cbor, released};
+use super::{Candidate, Field, RowKey, Unreadable, cbor, pruned::Unwrapped, released};
 use crate::causality::Entry;
 
 /// The CBOR tag 128 in front of the map of a head that a seed has written.
@@ -63,7 +63,7 @@ impl<'a> Fields<'a> {
 
 /// Returns the map of the initial values in a head, and whether a seed has written it.
 pub(super) fn split_head(head: &Entry) -> Result<(&[u8], bool), Unreadable> {
-    let value = head.value.loaded().ok_or(Unreadable::ValueLost)?;
+    let value = Unwrapped::of(head.value.loaded().ok_or(Unreadable::ValueLost)?).value;
     Ok(value.strip_prefix(SEED_TAG).map_or((value, false), |map| (map, true)))
 }
 
@@ -76,7 +76,7 @@ fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unread
                 .filter(|name| super::is_name(name))
                 .ok_or(Unreadable::Malformed)?;
             if value != cbor::UNDEFINED {
-                initial.push((name, Candidate { value, entry, is_weak }));
+                initial.push((name, Candidate::new(value, entry, is_weak)));
             }
         }
     }

@@ -186,9 +186,9 @@ impl Index {
             let may_be_too_large = stored_size(&*entries) > ROW_BYTES_MAX;
             let is_indexed = |entry: &Entry| match row.place(&entry.key) {
                 _ if may_be_too_large => row.update_of(&entry.key).is_none(),
-                Place::Head => !self.columns.is_empty(),
+                // The successor of a head has no field in its key.
+                Place::Head | Place::Unknown => !self.columns.is_empty(),
                 Place::Field(name, _) => self.columns.iter().any(|column| column.field == *name),
-                Place::Unknown => false,
             };
             is_complete &= load(entries, is_indexed, source);
         }

@@ -8,11 +8,14 @@
 //! ·collection·id·field·p name·digest   a property of an object. The digest may be empty
 //! ·collection·id·field·e text          a text in a set
 //! ·collection·id·field·n hex           a number in a set, by its encoding
+//! ·collection·id·field·r hash          the removal of an element from a set
 //! ·collection·id·field·+ author n      a subtotal that an author has begun after its n-th event
 //! ·collection·id·field·b digest·author n
 //!                                      a basis: that subtotal when this value was set
 //! ·collection·id·field·u hash          an update of a document
 //! ```
+//!
+//! `causality::succession` has the keys of successors.
 
 use alloc::{borrow::Cow, string::String, vec::Vec};
 
@@ -25,6 +28,10 @@ use crate::{
 };
 
 const SEPARATOR: char = '\0';
+
+/// The bytes of the hash that names a removed element. In base64url, they fit the room that the key
+/// of each item leaves for a digest.
+const REMOVAL_HASH_BYTES: usize = 7;
 
 /// Begins the names of the fields and collections that applications do not see.
 pub(super) const HIDDEN: char = '\x01';
@@ -158,6 +165,11 @@ impl RowKey {
         })
     }
 
+    /// Returns the key for the removal of an element, given its encoding.
+    pub(crate) fn removal(&self, field: &str, element: &[u8]) -> Key {
+        self.below(field, "r", &removal_hash(element))
+    }
+
     /// Adds a digest to the key of a whole value or of a property.
     pub(crate) fn with_digest(&self, key: &str, digest: &str) -> Key {
         let is_whole = matches!(self.place(key), Place::Field(_, Part::Whole));
@@ -206,6 +218,7 @@ impl RowKey {
             }),
             Some(("e", text)) => Part::Text(text),
             Some(("n", hex)) => Part::Number(hex),
+            Some(("r", hash)) => Part::Removal(hash),
             Some(("u", id)) => Part::Update(id),
             _ => Part::Unknown,
         };
@@ -232,6 +245,7 @@ pub(crate) enum Part<'a> {
     Property(&'a str),
     Text(&'a str),
     Number(&'a str),
+    Removal(&'a str),
     Update(&'a str),
     /// Left for later versions.
     Unknown,
@@ -245,9 +259,12 @@ pub(crate) enum Item {
 }
 
 impl Part<'_> {
-    /// Returns whether this is an item. Setting the field replaces those.
+    /// Returns whether this is an item or its removal. Setting the field replaces those.
     pub(crate) fn is_of_items(self) -> bool {
-        matches!(self, Self::Property(_) | Self::Text(_) | Self::Number(_))
+        matches!(
+            self,
+            Self::Property(_) | Self::Text(_) | Self::Number(_) | Self::Removal(_)
+        )
     }
 
     /// Returns the kind and the encoded name, if this is an item.
@@ -267,6 +284,11 @@ impl Part<'_> {
 /// Returns whether a text can name a collection, a row or a field.
 pub(crate) fn is_name(name: &str) -> bool {
     !name.is_empty() && !name.contains(SEPARATOR)
+}
+
+/// Returns the text by which the key of a removal names an encoded element.
+pub(super) fn removal_hash(element: &[u8]) -> String {
+    Base64UrlUnpadded::encode_string(&blake3::hash(element).as_bytes()[..REMOVAL_HASH_BYTES])
 }
 
 /// Returns the length of the key of the head, if the key belongs to a row.

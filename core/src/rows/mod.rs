@@ -8,6 +8,7 @@
 //! for any contents of its entries.
 
 pub(crate) mod cbor;
+mod dead;
 mod document;
 mod entries;
 mod field;
@@ -16,18 +17,23 @@ mod index;
 mod key;
 mod lifetime;
 mod packed_map;
+mod pruned;
 mod query;
 mod register;
 pub(crate) mod released;
 mod row;
 mod sort_key;
 mod subtotal;
+mod successors;
+mod sweep;
+mod undone;
 mod version;
 
+pub(crate) use dead::{Split, spells_removed_element, split_dead};
 pub use document::{Document, DocumentVersion};
 pub(crate) use document::{documents_in, update_key, updates_in};
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
-pub(crate) use entries::{entries_of, live_entries, rank_order, siblings_in, stored_size};
+pub(crate) use entries::{entries_of, folded_entries, live_entries, rank_order, siblings_in, stored_size};
 pub(crate) use field::{Field, Shortfall, integer_of, items_of};
 pub(crate) use fields::{Fields, SEED_TAG};
 pub use index::Indexes;
@@ -35,6 +41,7 @@ pub(crate) use key::{Item, Part, Place, is_name};
 pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
+pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use query::{Column, Page, Query, Selection};
 pub(crate) use register::{
     Candidate, DIGEST_BYTES_MAX, PIN, REMINDER, RENEWAL, Register, TRACE, digest, holds, is_inert, is_marker,
@@ -43,8 +50,15 @@ pub(crate) use register::{
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
 pub use sort_key::write_sort_key;
 pub(crate) use subtotal::{Subtotal, Total};
+pub(crate) use successors::{distinct_origins, fold};
+pub use sweep::Sweep;
+pub(crate) use sweep::has_pruned_rows;
+pub(crate) use undone::{lent_part, written_part};
 pub use version::RowVersion;
 
 /// The version of the keys and values that make up a row. Disks and backups state it, and a greater
 /// one is refused. Replicas learn of a greater one from the membership log.
-pub const VERSION: u8 = 2;
+pub const VERSION: u8 = 3;
+
+/// The last version without pruning.
+pub(crate) const UNPRUNED_VERSION: u8 = 2;

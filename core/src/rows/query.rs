@@ -171,7 +171,8 @@ impl Query {
             bytes = bytes.saturating_add(stored_size(&entries));
             // All pending values of the page are requested at once.
             is_complete &= load(&mut entries, |entry| key.update_of(&entry.key).is_none(), source);
-            let row = is_complete.then(|| Row::merge(&key, &entries));
+            // A delete may have left only a successor.
+            let row = (is_complete && !entries.is_empty()).then(|| Row::merge(&key, &entries));
             let is_selected = |row: &Result<Row, _>| {
                 self.selection != Selection::Conflicts || !row.as_ref().is_ok_and(|row| !row.has_conflict())
             };

@@ -6,12 +6,12 @@
 //! of a write therefore has a *digest* of the embedded value that it replaces. An embedded value
 //! that no key names was written concurrently, and is in conflict with the entries.
 
-use alloc::{string::String, vec::Vec};
+use alloc::{borrow::Cow, string::String, vec::Vec};
 use core::cmp::Reverse;
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{RowKey, Total, Unreadable, cbor, released};
+use super::{RowKey, Total, Unreadable, cbor, pruned::Unwrapped, released};
 use crate::causality::{Entry, first_occurrences};
 
 /// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
@@ -41,6 +41,8 @@ pub(crate) const RENEWAL: &[u8] = &[0xd8, 133, 0xf6];
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
     pub(crate) value: &'a [u8],
+    /// The digest of the complete value, if this one is pruned.
+    pub(super) origin: Option<&'a str>,
     pub(crate) entry: &'a Entry,
     /// Whether it is embedded, and gives way to any entry without a digest. That holds for seeds,
     /// defaults and the elements of a set.
@@ -97,14 +99,18 @@ impl<'a> Register<'a> {
             if !cbor::is_item(value) {
                 return Err(Unreadable::Malformed);
             }
-            let is_weak = false;
-            values.push(Candidate { value, entry, is_weak });
+            values.push(Candidate::new(value, entry, false));
         }
         if embedded_count > 0 && values.len() > embedded_count {
             values.sort_by_key(|value| Reverse(rank(value.entry)));
         }
         if values.len() > 1 {
-            let firsts = first_occurrences(&Vec::from_iter(values.iter().map(|one| one.value)));
+            let firsts = if values.iter().any(|one| one.origin.is_some()) {
+                let digests = Vec::from_iter(values.iter().map(Candidate::digest));
+                first_occurrences(&Vec::from_iter(digests.iter().map(String::as_bytes)))
+            } else {
+                first_occurrences(&Vec::from_iter(values.iter().map(|one| one.value)))
+            };
             values = firsts.into_iter().map(|at| values[at]).collect();
         }
         Ok(values)
@@ -148,6 +154,12 @@ impl<'a> Register<'a> {
         embedded
     }
 
+    /// Returns whether a write is later than an embedded value. Only then may it have seen that. A
+    /// value that is merely equal to a replaced one shows again if a delete removes the write.
+    pub(super) fn was_set_after(&self, embedded: &Candidate<'_>) -> bool {
+        self.latest().is_some_and(|latest| latest.hlc > embedded.entry.hlc)
+    }
+
     /// Returns the first entry that has set the register.
     pub(crate) fn latest(&self) -> Option<&'a Entry> {
         self.entries.iter().copied().find(|entry| !is_inert(entry))
@@ -163,10 +175,44 @@ impl<'a> Register<'a> {
     }
 }
 
-impl Candidate<'_> {
+impl<'a> Candidate<'a> {
+    /// Takes a value as it is stored.
+    pub(crate) fn new(stored: &'a [u8], entry: &'a Entry, is_weak: bool) -> Self {
+        let Unwrapped { origin, value } = Unwrapped::of(stored);
+        Self {
+            value,
+            origin,
+            entry,
+            is_weak,
+        }
+    }
+
+    /// Returns the value of an entry, if it is in memory.
+    pub(crate) fn of(entry: &'a Entry) -> Option<Self> {
+        Some(Self::new(entry.value.loaded()?, entry, false))
+    }
+
     /// Returns the text by which a key names this value.
     pub(crate) fn digest(&self) -> String {
-        digest(self.value)
+        self.unwrapped().digest()
+    }
+
+    /// Returns whether two values were equal before they were pruned.
+    pub(crate) fn equals(&self, other: &Self) -> bool {
+        match self.origin.or(other.origin) {
+            Some(_) => self.digest() == other.digest(),
+            None => self.value == other.value,
+        }
+    }
+
+    /// Returns the value for a reader.
+    pub(crate) fn shown(&self) -> Cow<'a, [u8]> {
+        self.unwrapped().shown()
+    }
+
+    fn unwrapped(&self) -> Unwrapped<'a> {
+        let Self { origin, value, .. } = *self;
+        Unwrapped { origin, value }
     }
 }
 
@@ -174,8 +220,13 @@ impl Candidate<'_> {
 pub(crate) fn digest(value: &[u8]) -> String {
     match value.len() < HASH_BYTES {
         true => Base64UrlUnpadded::encode_string(value),
-        false => Base64UrlUnpadded::encode_string(&blake3::hash(value).as_bytes()[..HASH_BYTES]),
+        false => digest_of_hash(blake3::hash(value).as_bytes()),
     }
+}
+
+/// Returns the digest of a value that is not its own digest, given its hash.
+pub(super) fn digest_of_hash(hash: &[u8; 32]) -> String {
+    Base64UrlUnpadded::encode_string(&hash[..HASH_BYTES])
 }
 
 /// Returns whether a text can be the result of [`digest`], or is empty.

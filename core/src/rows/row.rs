@@ -7,6 +7,7 @@ use super::{
     entries::{STORED_BYTES_MAX, load},
     entries_of,
     fields::split_head,
+    is_pruned,
     key::HIDDEN,
     stored_size,
 };
@@ -102,7 +103,7 @@ impl Row {
         !self.conflicts.is_empty() || self.is_deleted && !self.documents.is_empty()
     }
 
-    /// Merges the entries of a row, whose values are loaded as far as they can be.
+    /// Merges the entries of a row, after [`load`].
     pub(super) fn merge(key: &RowKey, entries: &[Entry]) -> Result<Self, Unreadable> {
         if stored_size(entries) > STORED_BYTES_MAX {
             return Err(Unreadable::TooLarge);
@@ -113,7 +114,7 @@ impl Row {
         let mut authors = Vec::new();
         let merged = match (fields.heads, fields.later) {
             // Most rows are never updated.
-            ([head], []) => match split_head(head)? {
+            ([head], []) if !is_pruned(&head.value) => match split_head(head)? {
                 (map, true) => map.into(),
                 (_, false) => head.value.loaded().cloned().ok_or(Unreadable::ValueLost)?,
             },

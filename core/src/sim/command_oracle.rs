@@ -10,7 +10,7 @@ use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
 
 use super::Stats;
 use crate::{
-    causality::{Entry, Kind, StoredValue, is_reserved},
+    causality::{Entry, Kind, StoredValue, Succession, is_reserved},
     id::Dot,
     replica::{
         Command, CommandId, FieldOperation, Key, Operation, Outcome, Replica, RowAction, Scan, Value, VersionVector,
@@ -211,7 +211,12 @@ impl Effect {
     }
 
     fn check(&self, txn: &Batch, replica: &Replica) -> Result<(), String> {
-        for dot in txn.removed.iter().map(|removed| &removed.dot) {
+        // A successor holds no write of its own.
+        let removed = txn
+            .removed
+            .iter()
+            .filter(|removed| Succession::of(&removed.key).is_none());
+        for dot in removed.map(|removed| &removed.dot) {
             let is_later = self.before.iter().all(|entry| entry.dot != *dot);
             // An undone delete also removes the expired entries of its row (PROTOCOL.md, "Undo").
             let has_expired =
@@ -238,9 +243,15 @@ impl Effect {
         let is_latest = txn.frontier.tips() == replica.frontier();
         let is_removed = |entry: &&Entry| txn.removed.iter().any(|removed| removed.dot == entry.dot);
         let is_of_row = |entry: &&Entry| is_reserved(&entry.key);
-        let removed = self.before.iter().filter(is_removed).filter(is_of_row);
-        let values = removed.filter(|entry| !replica.store().is_expired(entry.expires));
-        let added = txn.entries.iter().filter(is_of_row);
+        let is_no_successor = |entry: &&Entry| Succession::of(&entry.key).is_none();
+        let removed = self
+            .before
+            .iter()
+            .filter(is_removed)
+            .filter(is_of_row)
+            .filter(is_no_successor);
+        let values = removed.filter(|entry| !replica.store().is_expired(entry.expires) && !entry.value.is_hollow());
+        let added = txn.entries.iter().filter(is_of_row).filter(is_no_successor);
         let undo = Self {
             removes: lasting(added.clone()).collect(),
             puts: values

@@ -53,6 +53,7 @@ impl World<'_> {
             operations,
             is_atomic: self.random.chance(70),
             is_undoable: self.random.chance(80),
+            may_prune: true,
             ..WriteBatch::default()
         };
         let node = &self.nodes[at];
@@ -171,6 +172,7 @@ fn describe(operation: &Operation) -> String {
         Operation::Row(row, RowAction::Delete(_)) => format!("delete row {}", row.id()),
         Operation::Expiring(ttl, operation) => format!("{} for {ttl:?}", describe(operation)),
         Operation::Undo(_) => "undo".into(),
+        Operation::Prune(row) => format!("prune row {}", row.id()),
         Operation::Rewrite(key, ..) | Operation::RewritePart(key, ..) => format!("restore {key:?}"),
     }
 }

@@ -22,8 +22,11 @@ pub struct Batch {
     /// Entries that are dead after the step. Each leaves a record of the dots that its event had
     /// removed.
     pub removed: Vec<Removed>,
-    /// Live entries whose missing values have arrived. The disk has to write them again.
+    /// Live entries whose missing values have arrived, or that have become hollow. The disk has to
+    /// write them again.
     pub restored: Vec<Entry>,
+    /// The entries that have become hollow, with the lengths of their former values.
+    pub hollowed: Vec<Removed>,
     /// Records of dead events that were never live on this replica.
     pub records: Vec<(Dot, Dots)>,
     /// The counts of the version vector that rose.

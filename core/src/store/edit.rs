@@ -9,7 +9,9 @@ use super::{
 };
 use crate::{
     budget::Budget,
-    causality::{Dots, Entry, Equivocation, Event, Frontier, Op, Tip, Txn, Value, VersionVector, is_reserved},
+    causality::{
+        Dots, Entry, Equivocation, Event, Frontier, Op, Succession, Tip, Txn, Value, VersionVector, is_reserved,
+    },
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
 };
@@ -66,6 +68,7 @@ impl<'a> Edit<'a> {
         }
         let slot = store.insert(key, &entry, State::Added, false);
         store.step.added.push(slot);
+        store.step.successors.extend(Succession::of(&entry.key).map(|_| slot));
         store.step.batch.entries.push(entry);
     }
 
@@ -270,8 +273,11 @@ impl<'a> Edit<'a> {
         store.totals.keys = store.totals.keys + added.keys - removed.keys;
         store.totals.row_keys = store.totals.row_keys + added.row_keys - removed.row_keys;
         store.totals.bytes = store.totals.bytes + added.bytes - removed.bytes;
-        step.batch.totals = store.totals;
-        store.step.batch.sync_points = store.make_sync_point();
+        // An opening finds a lost sync point by its number of entries, which hollow ones keep.
+        let is_record_outdated = store.hollow_predecessors();
+        store.step.batch.totals = store.totals;
+        store.step.batch.sync_points =
+            (store.make_sync_point() || is_record_outdated).then(|| store.sync_point_record());
         (mem::take(&mut store.step.batch), mem::take(&mut store.step.changes))
     }
 

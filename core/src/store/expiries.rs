@@ -68,6 +68,11 @@ impl Store {
         self.expiries.hidden_until
     }
 
+    /// Returns whether entries have expired that no event has deleted yet.
+    pub fn has_expired_entries(&self) -> bool {
+        self.is_expired(self.first_expiry())
+    }
+
     /// Iterates over the live entries that expire up to a time, the earliest first.
     pub fn expiring_until(&self, time: Timestamp) -> impl Iterator<Item = EntryRef<'_>> {
         self.expiries

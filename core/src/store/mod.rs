@@ -20,6 +20,7 @@ mod edit;
 mod entry_slot;
 mod expiries;
 mod file_index;
+mod hollowing;
 mod idempotency_log;
 mod index;
 mod key_ages;
@@ -151,6 +152,8 @@ pub struct Store {
     evicted_count: usize,
     /// How many of those values have never arrived from a peer.
     deferred_count: usize,
+    /// How many live entries are hollow.
+    hollow_count: usize,
     /// The live entries whose values the disk has lost, and how many there have been.
     lost: OrderedSet<Dot>,
     loss_count: u64,
@@ -193,6 +196,7 @@ impl Store {
             value_cache: ValueCache::new(values),
             evicted_count: 0,
             deferred_count: 0,
+            hollow_count: 0,
             lost: OrderedSet::new(),
             loss_count: 0,
             recovery_count: 0,
@@ -396,12 +400,9 @@ impl Store {
         // The chain is sorted by descending rank.
         let before = self.predecessor(key, entry.hlc, dot);
         entry.next = before.map_or(self.keys.get(key).head, |before| self.slots[before].next);
-        self.evicted_count += usize::from(entry.value.loaded().is_none());
-        self.deferred_count += usize::from(entry.is_deferred());
-        self.live_bytes += (self.keys.get(key).text.len() + entry.value.len()) as u64;
+        self.live_bytes += self.keys.get(key).text.len() as u64;
         let slot = self.slots.insert(entry);
-        self.file_index.set(self.slots[slot].value.file(), slot, true);
-        self.value_cache.add(slot, &self.slots[slot]);
+        self.index_value(slot);
         match before {
             Some(before) => self.slots[before].next = slot,
             None => self.keys.get_mut(key).head = slot,
@@ -422,18 +423,12 @@ impl Store {
         // Most keys have one entry. It needs no search.
         let is_first = self.keys.get(key).head == slot;
         let before = (!is_first).then(|| self.predecessor(key, hlc, self.slots[slot].dot()));
+        self.unindex_value(slot);
         let entry = self.slots.remove(slot);
         if entry.is_expiring {
             self.expiries.remove(slot);
         }
-        self.file_index.set(entry.value.file(), slot, false);
-        self.live_bytes -= (self.keys.get(key).text.len() + entry.value.len()) as u64;
-        self.evicted_count -= usize::from(entry.value.loaded().is_none());
-        self.deferred_count -= usize::from(entry.is_deferred());
-        if !self.lost.is_empty() {
-            self.lost.remove(&self.authors.dot(entry.dot()));
-        }
-        self.value_cache.remove(slot, &entry);
+        self.live_bytes -= self.keys.get(key).text.len() as u64;
         self.live_dots[entry.author as usize].remove(entry.n);
         self.unindex_sibling(&entry);
         match before.flatten() {
@@ -442,6 +437,31 @@ impl Store {
             None => self.keys.get_mut(key).head = entry.next,
         }
         entry
+    }
+
+    /// Adds the value of an entry to the counts, the index of files and the cache.
+    fn index_value(&mut self, slot: Slot) {
+        let entry = &self.slots[slot];
+        self.live_bytes += entry.value.len() as u64;
+        self.evicted_count += usize::from(entry.value.loaded().is_none());
+        self.deferred_count += usize::from(entry.is_deferred());
+        self.hollow_count += usize::from(entry.value.is_hollow());
+        self.file_index.set(entry.value.file(), slot, true);
+        self.value_cache.add(slot, entry);
+    }
+
+    /// Reverses [`Self::index_value`].
+    fn unindex_value(&mut self, slot: Slot) {
+        let entry = &self.slots[slot];
+        self.live_bytes -= entry.value.len() as u64;
+        self.evicted_count -= usize::from(entry.value.loaded().is_none());
+        self.deferred_count -= usize::from(entry.is_deferred());
+        self.hollow_count -= usize::from(entry.value.is_hollow());
+        self.file_index.set(entry.value.file(), slot, false);
+        self.value_cache.remove(slot, entry);
+        if !self.lost.is_empty() {
+            self.lost.remove(&self.authors.dot(entry.dot()));
+        }
     }
 }
 

@@ -80,6 +80,7 @@ impl Store {
         self.deferred_count -= usize::from(entry.is_deferred());
         entry.value = value.into();
         entry.persisted = persisted;
+        self.hollow_count += usize::from(entry.value.is_hollow());
         self.file_index.set(entry.value.file(), slot, true);
         self.value_cache.add(slot, &self.slots[slot]);
         Some(slot)

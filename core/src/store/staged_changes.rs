@@ -18,6 +18,8 @@ use crate::{
 pub(super) struct StagedChanges {
     pub(super) added: Stack<Slot>,
     pub(super) removed: Stack<Slot>,
+    /// The added entries that are successors.
+    pub(super) successors: Vec<Slot>,
     /// The keys that the step changes, each once.
     pub(super) touched: Stack<KeyNumber>,
     pub(super) batch: Batch,

@@ -136,9 +136,9 @@ impl Store {
         }
     }
 
-    /// Makes a sync point of the step that was just published, if one is due. Returns the new
-    /// record.
-    pub(super) fn make_sync_point(&mut self) -> Option<Vec<u8>> {
+    /// Makes a sync point of the step that was just published, if one is due. Returns whether it
+    /// was.
+    pub(super) fn make_sync_point(&mut self) -> bool {
         let removed = self.step.batch.removed.iter();
         let removed = removed.map(|entry| ENTRY_BYTES + (entry.key.len() + entry.bytes) as u64);
         let size = self.size().saturating_sub(removed.sum());
@@ -147,7 +147,7 @@ impl Store {
         let is_due =
             (sync_points.base_size + sync_points.interval..INTERVALS_MAX * sync_points.interval).contains(&size);
         if !is_due || self.step.batch.vector.is_empty() {
-            return None;
+            return false;
         }
         sync_points.push(Step {
             number: sync_points.next_number,
@@ -156,23 +156,30 @@ impl Store {
             size,
             entries: (self.slots.len() - self.step.batch.removed.len()) as u64,
         });
-        let mut record = Vec::new();
-        let mut authors = AuthorTable::default();
-        sync_points
-            .steps
-            .iter()
-            .for_each(|step| step.write(&mut authors, &mut record));
-        Some(record)
+        true
     }
 
-    /// Drops the sync points that have an entry which is being removed.
-    pub(super) fn drop_sync_points_with(&mut self, dot: &Dot) {
-        if self.sync_points.vector.covers(dot) {
+    /// Returns the argument for [`Self::restore_sync_points`].
+    pub(super) fn sync_point_record(&self) -> Vec<u8> {
+        let mut record = Vec::new();
+        let mut authors = AuthorTable::default();
+        for step in &self.sync_points.steps {
+            step.write(&mut authors, &mut record);
+        }
+        record
+    }
+
+    /// Drops the sync points that have an entry which is being removed or made hollow. Returns
+    /// whether there were any.
+    pub(super) fn drop_sync_points_with(&mut self, dot: &Dot) -> bool {
+        let is_covered = self.sync_points.vector.covers(dot);
+        if is_covered {
             self.sync_points.base_size = self.size();
             let steps = &mut self.sync_points.steps;
             steps.truncate(steps.iter().take_while(|step| !step.counts.covers(dot)).count());
             self.sync_points.vector = vector_of(steps);
         }
+        is_covered
     }
 }
 

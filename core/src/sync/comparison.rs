@@ -183,7 +183,7 @@ fn conflicts(first: Dot, ours: (&Bits, &[u64]), theirs: (&Bits, &[u64])) -> Vec<
             1 => fingerprints.next().copied(),
             _ => None,
         };
-        if let [Some(own), Some(other)] = ends.each_mut().map(next) {
+        if let [Some(own @ 1..), Some(other @ 1..)] = ends.each_mut().map(next) {
             conflicts.extend(Equivocation::of_events(
                 Dot::new(first.author, first.n + n as u64),
                 own,

@@ -10,12 +10,17 @@ use crate::{
     golden::{self, Vectors, hex},
     support::{
         Driver,
-        rows::{Cbor, UNDEFINED, append, encode, insert, key, object, read, set, set_of, update, write},
+        rows::{Cbor, UNDEFINED, append, encode, insert, key, object, read, set, set_of, update, write_with},
     },
 };
 
 #[test]
 fn the_entries_of_a_row_never_change() {
+    golden::assert_recorded("rows-2", &entries(false));
+    golden::assert_recorded(&format!("rows-{VERSION}"), &entries(true));
+}
+
+fn entries(may_prune: bool) -> Vectors {
     let mut driver = Driver::new(1);
     let list = |items: [Cbor; 2]| encode(&Cbor::Array(items.into()));
     let initial = [
@@ -65,7 +70,9 @@ fn the_entries_of_a_row_never_change() {
             FieldOperation::Confirm(encode(&object([("width", 1.into())]))),
         ),
     ];
-    calls.into_iter().for_each(|call| drop(write(&mut driver, [call])));
+    calls
+        .into_iter()
+        .for_each(|call| drop(write_with(&mut driver, [call], may_prune)));
     let entries = driver.replica.store().entries(&Scan::default());
     let entries = entries.filter_map(|entry| Some((entry.key.as_str().replace('\0', "·"), hex(entry.value.loaded()?))));
     let mut actual: Vectors = entries.collect();
@@ -73,7 +80,7 @@ fn the_entries_of_a_row_never_change() {
         "merged".into(),
         hex(&read(&driver, "r").expect("the row exists").fields),
     );
-    golden::assert_recorded(&format!("rows-{VERSION}"), &actual);
+    actual
 }
 
 /// Values in ascending order.

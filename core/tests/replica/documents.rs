@@ -25,9 +25,9 @@ fn ids(driver: &Driver) -> Vec<Key> {
 #[test]
 fn an_update_is_named_by_its_hash_and_stored_once() {
     let mut driver = Driver::new(1);
-    write(&mut driver, [note("r"), append("r", b"", None)]);
-    write(&mut driver, [append("r", b"", None), set("r", "body", 1)]);
-    assert_eq!(ids(&driver), ["rxNJufX5oaagQE3q"]);
+    write(&mut driver, [note("r"), append("r", b"abc", None)]);
+    write(&mut driver, [append("r", b"abc", None), set("r", "body", 1)]);
+    assert_eq!(ids(&driver), ["ZDezrDhGUTP_tjt1"]);
 }
 
 #[test]
@@ -54,8 +54,8 @@ fn a_compaction_keeps_unread_updates_and_revives_no_deleted_ones() {
     );
     let known = ids(&driver);
     assert_eq!(known.len(), 2);
-    write(&mut driver, [delete("r"), note("r"), append("r", b"", Some(known))]);
-    assert_eq!(ids(&driver), ["rxNJufX5oaagQE3q"]);
+    write(&mut driver, [delete("r"), note("r"), append("r", b"abc", Some(known))]);
+    assert_eq!(ids(&driver), ["ZDezrDhGUTP_tjt1"]);
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod offline_writes;
 mod opening;
 mod plain_writes;
 mod presence;
+mod pruning;
 mod reopened;
 mod rescue;
 mod resumption;

@@ -150,6 +150,7 @@ fn state(replica: &Replica) -> Batch {
     let store = replica.store();
     let entries = store.entries(&all).map(Entry::from);
     Batch {
+        hollowed: Vec::new(),
         relay_ahead_ms: None,
         roster: None,
         backlog: None,

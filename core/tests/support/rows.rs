@@ -90,8 +90,14 @@ pub fn execute(driver: &mut Driver, batch: WriteBatch) -> Result<Outcome, Comman
 
 /// Executes valid operations, and returns the operation that undoes them.
 pub fn write(driver: &mut Driver, operations: impl IntoIterator<Item = Operation>) -> Operation {
+    write_with(driver, operations, false)
+}
+
+/// Like [`write`], in a store that may allow pruning.
+pub fn write_with(driver: &mut Driver, operations: impl IntoIterator<Item = Operation>, may_prune: bool) -> Operation {
     let batch = WriteBatch {
         is_undoable: true,
+        may_prune,
         ..WriteBatch::atomic(operations)
     };
     let outcome = execute(driver, batch).expect("valid operations");

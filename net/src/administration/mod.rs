@@ -2,6 +2,7 @@
 //! the steps that take time: it reads the mailboxes before a right is taken away, and waits for the
 //! disk.
 
+mod cutoff;
 mod expiry;
 mod lock_out;
 mod options;
@@ -129,20 +130,25 @@ impl Members {
     /// a link.
     ///
     /// With the default options, it returns the last such invitation while half of its time and
-    /// uses are left. Other members than admins get the one that they came by.
+    /// uses are left, and no data has died since. Other members than admins get the one that they
+    /// came by.
+    ///
+    /// Its holder gets no data that is dead now. If there is any, the next upload is a snapshot.
     ///
     /// # Errors
     /// Fails if this member is no admin, if the options do not fit together, or if the clock of
     /// this device is ahead of its relay's by more than the time to live.
     pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
         let nonce = self.random_bytes()?;
-        if options.ttl.is_some() {
+        // Expired entries are deleted only by that clock, too.
+        if options.ttl.is_some() || self.store.read(|replica| replica.store().has_expired_entries()) {
             let is_settled = |status: &Status| {
                 let may_answer = |relay: &RelayStatus| relay.error.is_none() && !status.disconnected;
                 self.store.has_relay_clock() || !status.relays.iter().any(may_answer)
             };
             self.store.wait_until(&is_settled, Some(RELAY_CLOCK_TIMEOUT)).await;
         }
+        self.cut_off_dead_data().await?;
         self.change(|roster, now| {
             // Encode a trial invitation first. If the store's name or its relays do not fit, the
             // call then fails before the log has an open invitation.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use futures::TryFutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
-    pack::Export,
+    pack::{Backup, Export},
     replica::{CommandError, Replica, Restore, Restored, Rights, Value, ValueState},
+    roster::Roster,
     rows::{is_metadata, unexpired_files},
     store::Scan,
 };
@@ -14,7 +15,7 @@ use gossipstore_core::{
 use super::Handle;
 use crate::{
     error::{ImportError, StoreError},
-    replica::{SharedReplica, import},
+    replica::{SharedReplica, cleanup, import},
     runtime::yield_now::YieldNow,
     storage::reads::Read,
 };
@@ -41,9 +42,9 @@ pub struct RestoreOptions {
 
 impl Handle {
     /// Exports the whole store as a file for [`Handle::import`]. The file is a snapshot of the
-    /// moment of the call, or of a later moment if values first have to be read from the storage or
-    /// fetched from members. The file is written in slices, between which other tasks run, and is
-    /// held in memory as a whole.
+    /// moment of the call, or of a later moment if values first have to be read from the storage,
+    /// fetched from members or pruned. The file is written in slices, between which other tasks
+    /// run, and is held in memory as a whole.
     ///
     /// # Errors
     /// Fails if the storage cannot be read, or if neither the storage nor a linked member has a
@@ -58,12 +59,17 @@ impl Handle {
     /// Fails like [`Handle::export`].
     pub fn export_with_files(&self) -> impl Future<Output = Result<Exported, StoreError>> + use<> {
         let handle = self.clone();
-        let immediate = (!self.read(Replica::is_fetching)).then(|| handle.snapshot());
+        let is_ready = !self.read(Replica::is_fetching) && !cleanup::is_needed(&self.replica);
+        let immediate = is_ready.then(|| handle.snapshot());
         async move {
             let snapshot = match immediate {
                 Some(snapshot) => snapshot,
                 None => {
                     handle.replica.fetch_all().await;
+                    // A backup is needed most when the disk fails.
+                    if let Err(error) = cleanup::clean_up(&handle.replica).await {
+                        tracing::warn!(%error, "the backup may have replaced or expired values");
+                    }
                     handle.snapshot()
                 }
             };
@@ -115,6 +121,7 @@ impl Handle {
         async move {
             check_rights(&replica)?;
             let file = import::read(file).await?;
+            admit(&file, &replica)?;
             if !replica.read(|replica| replica.store().is_fully_loaded()) {
                 import::repair(&import::load(file.clone(), &replica).await?, &replica).await?;
             }
@@ -153,6 +160,7 @@ impl Handle {
             if !options.accepts_other_store && handle.read(is_foreign) {
                 return Err(ImportError::OtherStore);
             }
+            admit(&file, &handle.replica)?;
             // A rewrite compares hashes, so it would skip an entry that has lost its value.
             let repaired = import::repair(&backup, &handle.replica).await?;
             let begin = |backup| {
@@ -186,6 +194,14 @@ impl Handle {
             }
             Ok(result)
         }
+    }
+}
+
+/// Lets the store take the pruned rows of a backup. Devices of earlier versions would misread them.
+fn admit(backup: &Backup, store: &SharedReplica) -> Result<(), ImportError> {
+    match !backup.is_pruned || store.update_roster(Roster::allow_pruning)? {
+        true => Ok(()),
+        false => Err(ImportError::NeedsAdmin),
     }
 }
 

@@ -68,6 +68,8 @@ pub(super) struct Visits {
     pub(super) files_retry: Retry,
     /// Whether the last upload of a pack has failed, and that of a file.
     pub(super) has_failed_upload: [bool; 2],
+    /// Until when uploads wait for the receipt of a cutoff, while one is missing.
+    pub(super) receipt_awaited_until: Option<Timestamp>,
     /// The packs that it was asked to verify.
     pub(super) suspects: Vec<PackId>,
     /// The end of the pause after which damaged packs are read again, and its length.

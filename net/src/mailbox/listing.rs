@@ -3,7 +3,9 @@
 use std::{ops::Range, time::Duration};
 
 use gossipstore_core::{
-    mailbox::{Action, Defect, FileId, KnownList, ListHead, ListQuery, Listed, PART_BYTES_MAX, PackId, Packs},
+    mailbox::{
+        Action, Defect, FileId, KnownList, ListHead, ListQuery, Listed, PART_BYTES_MAX, PackId, Packs, Retirement,
+    },
     wire::WireError,
 };
 
@@ -217,6 +219,7 @@ impl Client {
             .into_iter()
             .flat_map(Packs::damaged)
             .for_each(|id| packs.mark_damaged(id));
+        packs.set_retirement(self.store.read(|replica| Retirement::of(&log, replica, seconds)));
         packs.choose_key(&log, seconds);
         Ok(packs)
     }

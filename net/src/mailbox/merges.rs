@@ -82,13 +82,14 @@ impl Merges {
     }
 
     /// Handles a list that differs from the one before.
-    pub(super) fn on_list_changed(&mut self, step: Step, is_first_visit: bool, now: Timestamp) {
+    pub(super) fn on_list_changed(&mut self, packs: &Packs, step: Step, is_first_visit: bool, now: Timestamp) {
         // Only an own upload makes a merge due. Packs that a read has found are merged by the
         // members that have added them.
         let is_own = step == Step::Upload;
         self.is_checked &= !is_own;
-        // An own upload begins the busy time, and any change extends it.
-        if is_own && !is_first_visit || self.busy_until.is_some() {
+        // An own upload begins the busy time, and any change extends it. So do retired packs, in
+        // case their inviter leaves before its snapshot.
+        if (is_own || packs.has_retired_packs()) && !is_first_visit || self.busy_until.is_some() {
             self.busy_until = Some(now + BUSY_TIME);
         }
     }

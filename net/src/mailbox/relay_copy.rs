@@ -539,7 +539,7 @@ impl RelayCopy {
             .as_ref()
             .is_none_or(|before| before.digest() != packs.digest());
         if is_changed {
-            work.merges.on_list_changed(step, work.log.is_none(), now);
+            work.merges.on_list_changed(&packs, step, work.log.is_none(), now);
         }
         work.merges.follow_clock(now);
         if step == Step::Upload {

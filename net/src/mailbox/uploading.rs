@@ -1,9 +1,12 @@
 //! Uploads packs: those with the events that a mailbox lacks, and merged ones.
 
+use std::time::Duration;
+
 use gossipstore_core::{
     budget::Budget,
     files::CHUNK_BYTES,
-    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
+    id::MemberId,
+    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Retirement, Sealed, Spooled, Upload},
     pack::{Recorded, Recorder},
     replica::{Input, Replica, ValueState},
     roster::Roster,
@@ -17,7 +20,11 @@ use super::{
     pipeline::Pipeline,
     sync_error::SyncError,
 };
-use crate::{files::FileWriter, options::Token, runtime::yield_now::YieldNow};
+use crate::{files::FileWriter, options::Token, replica::cleanup, runtime::yield_now::YieldNow};
+
+/// How long new events wait for the receipt of a cutoff. It follows its log within seconds, unless
+/// the admin's device has left in between. Saving them matters more then.
+const RECEIPT_DELAY_MAX: Duration = Duration::from_secs(15);
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -78,6 +85,71 @@ impl Client {
 
     async fn upload_key_and_events(&self, packs: &mut Packs) -> Result<(), SyncError> {
         self.rotate(packs).await?;
+        self.await_receipts(packs)?;
+        // With the receipt among the events, any writer can make the snapshot if this one leaves.
+        self.upload_events(packs).await?;
+        self.replace_retired(packs).await
+    }
+
+    /// Postpones new events while the deletes before a cutoff are on their way. A pack could
+    /// otherwise have dead values under a key that newcomers get.
+    fn await_receipts(&self, packs: &Packs) -> Result<(), SyncError> {
+        let now = self.store.now();
+        let is_behind = self.store.read(|replica| replica.is_behind_cutoff(now));
+        let has_news = self.store.read(|replica| !packs.vector().dominates(replica.vector()));
+        let until = &mut self.visits().receipt_awaited_until;
+        *until = is_behind.then(|| until.unwrap_or(now + RECEIPT_DELAY_MAX));
+        match has_news && until.is_some_and(|until| now < until) {
+            true => Err(SyncError::Postponed),
+            false => Ok(()),
+        }
+    }
+
+    /// Replaces the packs under retired keys, if this member's invitations wait for that. Other
+    /// members leave it to a merge.
+    async fn replace_retired(&self, packs: &mut Packs) -> Result<(), SyncError> {
+        let id = PackId(self.random_bytes()?);
+        let plan = |replica: &Replica| packs.plan_retirement(id, replica.store());
+        let Some(upload) = self
+            .store
+            .read(plan)
+            .filter(|_| self.is_inviter() && self.has_values_of(packs))
+        else {
+            return Ok(());
+        };
+        let replaced = async {
+            if let Some(uploaded) = self.resume(packs, true).await? {
+                return Ok(uploaded);
+            }
+            let mode = |may_spool| Mode {
+                is_merge: true,
+                may_spool,
+            };
+            match self.upload(packs, upload.clone(), mode(true)).await {
+                Err(SyncError::Spool) => self.upload(packs, upload, mode(false)).await,
+                uploaded => uploaded,
+            }
+        };
+        match replaced.await {
+            Ok(uploaded) => uploaded.add_to(packs),
+            // Small writes may still fit.
+            Err(error) if error.is_full() => tracing::warn!(%error, "newcomers cannot read a mailbox"),
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Returns whether this member has stated the last cutoff, or has an open invitation.
+    fn is_inviter(&self) -> bool {
+        self.store.read_roster(|roster, now| {
+            let last = roster.log().cutoffs().max_by_key(|cutoff| cutoff.time);
+            let mut invitations = roster.log().invitations().iter();
+            last.is_some_and(|cutoff| MemberId(cutoff.admin) == roster.me())
+                || invitations.any(|one| one.inviter == roster.keys().identity() && one.is_usable(roster.seconds(now)))
+        })
+    }
+
+    async fn upload_events(&self, packs: &mut Packs) -> Result<(), SyncError> {
         if let Some(uploaded) = self.resume(packs, false).await? {
             uploaded.add_to(packs);
         }
@@ -140,7 +212,18 @@ impl Client {
             .read_roster(|roster, now| (roster.log().clone(), roster.latest_seconds(now)));
         if !packs.is_of(&log) {
             return Err(SyncError::LogChanged);
-        } else if packs.choose_key(&log, seconds) {
+        }
+        let choose_key = |packs: &mut Packs| {
+            packs.set_retirement(self.store.read(|replica| Retirement::of(&log, replica, seconds)));
+            packs.choose_key(&log, seconds)
+        };
+        let mut has_key = choose_key(packs);
+        // An invitation that was made offline could not delete them. With a full disk, they stay.
+        if log.cutoffs().next().is_some() && (!has_key || packs.has_retired_packs()) {
+            let _ = cleanup::delete_expired(&self.store).await;
+            has_key = choose_key(packs);
+        }
+        if has_key {
             return Ok(());
         }
         let keys = self.store.read_roster(|roster, _| roster.keys().clone());
@@ -336,15 +419,33 @@ impl Client {
         mut upload: Upload,
         recorded: Recorded,
         is_merge: bool,
-        bytes: &[u8],
+        mut bytes: &[u8],
     ) -> Result<Uploaded, SyncError> {
-        let offset = recorded.root.length - bytes.len() as u64;
+        let recorded_bytes = recorded.root.length;
+        let mut offset = recorded_bytes - bytes.len() as u64;
         if self.visits().has_failed_upload[0] && bytes.len() > CHEAP_BYTES_MAX {
             self.prepare(packs, &upload, &recorded, is_merge).await?;
         }
         let (sealed, key_pack) = self.seal(packs, &mut upload, recorded, is_merge)?;
-        let listing = listing(&upload, key_pack, &sealed.header);
-        self.put(upload.id, offset, bytes, Some(listing)).await?;
+        // Members often add packs just after an invitation, and so keep those that its snapshot
+        // was to replace. It is then listed beside them, and a short pack replaces them later.
+        let must_stay = is_merge && packs.has_retired_packs() && recorded_bytes > CHEAP_BYTES_MAX as u64;
+        if must_stay && !bytes.is_empty() {
+            self.put(upload.id, offset, bytes, None).await?;
+            offset = recorded_bytes;
+            bytes = &[];
+        }
+        let put = async |upload: &Upload| {
+            let listing = listing(upload, key_pack, &sealed.header);
+            self.put(upload.id, offset, bytes, Some(listing)).await
+        };
+        match put(&upload).await {
+            Err(error) if error.is_conflict() && must_stay => {
+                upload.replaces.clear();
+                put(&upload).await?;
+            }
+            listed => listed?,
+        }
         Ok(Uploaded { upload, sealed })
     }
 

@@ -6,7 +6,7 @@ mod persistence;
 
 use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
-use futures::future::{join4, select};
+use futures::future::{join5, select};
 use gossipstore_core::{files::Catalog, replica::Replica, store::Totals};
 
 use self::attachment::Attachment;
@@ -15,7 +15,7 @@ use crate::{
     file_state::FileState,
     files::Files,
     handle::Handle,
-    replica::{Phase, SharedReplica, disk::DiskState, simulated_node::SimulatedNode, stored_stage},
+    replica::{Phase, SharedReplica, cleanup, disk::DiskState, simulated_node::SimulatedNode, stored_stage},
     runtime::{clock::Clock, simulated_system::SimulatedSystem, timer::Timer, yield_now::YieldNow},
     storage::{
         reads::Loads,
@@ -137,7 +137,8 @@ impl Node {
     pub async fn run(self) {
         let files = Files::new(Arc::clone(&self.replica));
         let replica = Arc::clone(&self.replica);
-        let tasks = join4(
+        let tasks = join5(
+            cleanup::maintain(&replica),
             stored_stage::maintain(&replica),
             files.maintain(),
             self.membership_task.clone().maintain(),

@@ -49,7 +49,7 @@ impl SharedReplica {
 
     fn submit(
         &self,
-        command: Command,
+        mut command: Command,
         request: Option<RequestId>,
         executed: Option<oneshot::Sender<Executed>>,
     ) -> impl Future<Output = Result<(), StoreError>> + use<> {
@@ -60,6 +60,9 @@ impl SharedReplica {
         } else {
             // A time to live begins by the present clock.
             state.follow_wall_clock();
+            if let Command::Write(batch) = &mut command {
+                batch.may_prune = state.roster.log().allows_pruning() || batch.updates_rows() && state.allow_pruning();
+            }
             let id = state.waiters.add_command(Caller { executed, reply });
             state.feed(match request {
                 Some(request) => Input::Request { id, request, command },

@@ -8,6 +8,7 @@
 //! caller that concerns one part gets it from a `with_` method. The part notes whom its change has
 //! to wake, and the release of the lock does that.
 
+pub(crate) mod cleanup;
 mod commands;
 pub(crate) mod disk;
 pub(crate) mod events;
@@ -42,7 +43,7 @@ use std::{
 
 use futures::{FutureExt as _, future::OptionFuture, task::AtomicWaker};
 use gossipstore_core::{
-    replica::{Input, Replica},
+    replica::{Input, Replica, VersionVector},
     roster::Roster,
     store::Store,
     time::Timestamp,
@@ -129,6 +130,8 @@ struct State {
     relay_clock: RelayClock,
     history: SyncHistory,
     imported: Imported,
+    /// The events whose rows have no dead values, as far as this opening has found.
+    swept: VersionVector,
     hint_cache: HintCache,
     waiters: Waiters,
     subscribers: Subscribers,
@@ -173,6 +176,7 @@ impl SharedReplica {
                 relay_clock: RelayClock::default(),
                 history: SyncHistory::default(),
                 imported: Imported::default(),
+                swept: VersionVector::new(),
                 hint_cache: HintCache::default(),
                 waiters: Waiters::default(),
                 subscribers: Subscribers::default(),

@@ -109,6 +109,13 @@ impl State {
         Ok((messages, bytes))
     }
 
+    /// See [`Roster::allow_pruning`].
+    pub(super) fn allow_pruning(&mut self) -> bool {
+        let is_allowed = self.roster.allow_pruning(self.clock.now());
+        self.drain_roster();
+        is_allowed
+    }
+
     /// Handles an input. Frames of links go through [`Self::receive`] instead.
     pub(super) fn feed(&mut self, input: Input) {
         self.feed_replica(input);

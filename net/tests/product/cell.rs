@@ -126,7 +126,7 @@ pub fn encode_file(file: &Reference, number: i64) -> Value {
     file.encode("photo", "image/png", number as u64).into()
 }
 
-fn decode(bytes: &[u8]) -> Cbor {
+pub fn decode(bytes: &[u8]) -> Cbor {
     ciborium::from_reader(bytes).unwrap()
 }
 

@@ -27,6 +27,8 @@ struct Usage {
     lengths: BTreeMap<Vec<u8>, usize>,
     quota: Option<usize>,
     is_stalled: bool,
+    /// All bytes that were ever written, if they are kept.
+    history: Option<Vec<u8>>,
     /// Those of the device, if its journal is to be checked after each transaction.
     sizes: Option<Sizes>,
 }
@@ -46,6 +48,16 @@ impl Disk {
     /// Makes each transaction check the bound of the journal. The records must not be encrypted.
     pub fn check_journal(&self, sizes: Sizes) {
         self.usage.lock().unwrap().sizes = Some(sizes);
+    }
+
+    /// Returns the bytes of all records that were written since the last call.
+    pub fn take_history(&self) -> Vec<u8> {
+        self.usage
+            .lock()
+            .unwrap()
+            .history
+            .replace(Vec::new())
+            .unwrap_or_default()
     }
 
     pub fn has_quota(&self) -> bool {
@@ -92,6 +104,9 @@ impl Storage for Disk {
             );
         }
         usage.lengths = lengths;
+        if let Some(history) = &mut usage.history {
+            history.extend(transaction.changes.values().flatten().flatten());
+        }
         self.records.write(transaction)
     }
 

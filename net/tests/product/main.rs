@@ -7,6 +7,7 @@
 
 mod accounts;
 mod cell;
+mod dead_data;
 mod device;
 mod disk;
 mod file_uploads;

@@ -239,8 +239,7 @@ impl Log {
             let tiers = &mut ids[self.tier(&self.operations[at[0]]) as usize..];
             tiers.iter_mut().for_each(|ids| ids.extend_from_slice(&id.0));
         }
-        let mut statements = self.table.statements().iter();
-        self.needs_newer_version = statements.any(|statement| statement.value == Value::NeedsNewerVersion);
+        self.needs_newer_version = self.table.statements().iter().any(Statement::needs_newer_version);
         self.digests = ids.map(|ids| LogDigest(OperationId::hash("gossipstore 1 log", &[&ids]).0));
         self
     }

@@ -28,7 +28,9 @@
 //! * `evaluation`: decides which operations count, as a pure function.
 //! * `log`: its result. `witness` lets newcomers in, and `undone` reports lost decisions.
 //! * `edit`: the statements for each call of an admin. `reissue` saves those of a key that ends.
+//! * `cleanup`: the statements about deleted data.
 
+mod cleanup;
 mod edit;
 mod evaluation;
 mod groups;
@@ -44,6 +46,7 @@ mod table;
 mod undone;
 mod witness;
 
+pub use cleanup::Cutoff;
 pub use edit::Edit;
 pub use invitation::{Invitation, Terms};
 pub use keys::{Credential, EncryptionKey, PublicKey, PublicKeys, Purpose, RootKeys, Signature, SigningKey};

@@ -115,7 +115,7 @@ impl Edit<'_> {
             // Closed invitations need no witness, and a revision orders only its signer's policies.
             Value::Witness | Value::Revision => None,
             // A thief may have written it. If it is true, a newer device writes it again.
-            Value::NeedsNewerVersion => None,
+            _ if statement.needs_newer_version() => None,
             value if !value.applies_to(log.is_account()) => None,
             // Otherwise an admin could leave an enrollment behind, and join by it after its
             // removal.

@@ -9,6 +9,7 @@
 mod late;
 mod listing;
 mod planning;
+mod retirement;
 mod rotation;
 mod spooled;
 mod upload;
@@ -18,6 +19,7 @@ use core::mem;
 
 use self::{late::LatePack, rotation::ListedKeys};
 pub use self::{
+    retirement::Retirement,
     rotation::Rotation,
     spooled::Spooled,
     upload::{Sealed, Upload},
@@ -44,6 +46,7 @@ pub struct Packs {
     used_keys: Vec<KeyId>,
     /// The key for new packs, and when it expires, in seconds since 1970.
     current: Option<(PackKey, u64)>,
+    retirement: Retirement,
     /// Oldest first.
     key_packs: Vec<ListedKeys>,
     /// The packs with known vectors, oldest first.

@@ -88,6 +88,11 @@ impl Packs {
     /// [`Self::update_replaced`] before it is listed. `is_busy` tells that packs were just added.
     /// The store must have all values of the packs.
     pub fn plan_merge(&self, id: PackId, store: &Store, is_busy: bool) -> Option<Upload> {
+        // While packs are being added, the inviter is probably at work on that snapshot.
+        let retirement = self.plan_retirement(id, store);
+        if retirement.is_some() || self.awaits_receipt() {
+            return retirement.filter(|_| !is_busy);
+        }
         let pinned = self.pinned(store.vector());
         // A repair goes first. A pack that this member cannot repair must not stop merges for good.
         if !self
@@ -188,7 +193,7 @@ impl Packs {
 
     /// Returns the packs that a member with this vector must keep: those that it cannot cover, and
     /// those that another kept pack builds on.
-    fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
+    pub(super) fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
         // Under notice, it replaces only its own packs, and only to keep the list short.
         let is_at_risk = |at, pack: &Pack| {
             self.self_under_notice
@@ -210,7 +215,7 @@ impl Packs {
     }
 
     /// Returns the sound one of `packs` that `vector` covers and exceeds least: the best parent.
-    fn nearest<'a>(&self, packs: &[&'a Pack], vector: &VersionVector) -> Option<&'a Pack> {
+    pub(super) fn nearest<'a>(&self, packs: &[&'a Pack], vector: &VersionVector) -> Option<&'a Pack> {
         let parents = packs
             .iter()
             .copied()

@@ -46,11 +46,16 @@ impl Packs {
     /// Chooses the key for new packs. Returns `false` if none is current by this log, at a time in
     /// seconds since 1970. No pack can be planned then, until a [`Rotation`] is uploaded.
     pub fn choose_key(&mut self, log: &Log, now: u64) -> bool {
-        let needed = self.used_keys.iter().filter(|id| self.key(id).is_some());
+        let withheld = self.withheld_keys();
+        let needed = self
+            .used_keys
+            .iter()
+            .filter(|id| self.key(id).is_some() && !withheld.contains(id));
         let is_current = |listed: &&ListedKeys| {
             listed.is_valid
                 && listed.log == log.rights_digest()
                 && now < listed.expires
+                && listed.key.as_ref().is_some_and(|key| !self.retirement.retires(key))
                 && needed.clone().all(|id| listed.keys.contains(id))
         };
         let mut current = self.key_packs.iter().rev().filter(is_current);
@@ -85,7 +90,10 @@ impl Packs {
                     .map(|invitation| (invitation.id, 0, invitation.keys.encryption)),
             )
             .map(|(id, generation, key)| Recipient { id, generation, key });
-        let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| *at < RECENT_KEYS || self.used_keys.contains(id);
+        let withheld = self.withheld_keys();
+        let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| {
+            (*at < RECENT_KEYS || self.used_keys.contains(id)) && !withheld.contains(id)
+        };
         let mut ring: Vec<PackKey> = self
             .keys
             .iter()
@@ -93,13 +101,21 @@ impl Packs {
             .filter(is_kept)
             .map(|(_, (_, key))| key.clone())
             .collect();
-        let writer = KeyPackWriter::new(id, seed, &ring, recipients.collect(), log);
+        let writer = KeyPackWriter::new(id, seed, self.retirement.stamp(), &ring, recipients.collect(), log);
         ring.insert(0, writer.key().clone());
         // A key pack that this device has opened is replaced, because the new one takes over its
         // keys in use. A valid one that it has not opened stays: another writer may be uploading
         // with its key. An invalid one stays only if it lists a key in use that this device lacks,
         // because it may be the only copy of that key, or if a void pack may need it.
         let may_be_needed = |id: &PackId| self.awaited.is_some() && !self.void.is_empty() && self.lost.contains(id);
+        // A withheld key stays in its key pack while it is in use, or an upload with it may be
+        // under way.
+        let newest = self
+            .key_packs
+            .iter()
+            .rev()
+            .find_map(|listed| Some(listed.key.as_ref()?.id()));
+        let is_left_behind = |id: &KeyId| withheld.contains(id) && (self.used_keys.contains(id) || newest == Some(*id));
         let is_replaced = |listed: &&ListedKeys| {
             // If a valid key pack has the key, too, the invalid one has to go. Otherwise a removed
             // writer could leave so many of them that no device ever opens the valid one.
@@ -109,7 +125,10 @@ impl Packs {
                     .any(|other| other.is_valid && other.keys.contains(id))
             };
             let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none() && !is_shared(id);
-            listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost) && !may_be_needed(&listed.id)
+            match listed.key {
+                Some(_) => !listed.keys.iter().any(is_left_behind),
+                None => !listed.is_valid && !listed.keys.iter().any(is_lost) && !may_be_needed(&listed.id),
+            }
         };
         Rotation {
             listed: ListedKeys {

@@ -121,9 +121,10 @@ impl Spooled {
 
 impl Packs {
     /// Returns the upload of a spooled pack, for a replica with the vector `own`. `None` if the
-    /// mailbox no longer needs it, or if a holder of its key may have lost access.
+    /// mailbox no longer needs it, if its key is retired, or if a holder of that may have lost
+    /// access.
     pub fn resume(&self, spooled: &Spooled, own: &VersionVector, revocations: RevocationDigest) -> Option<Upload> {
-        if revocations != spooled.revocations {
+        if revocations != spooled.revocations || self.retirement.retires(self.key(&spooled.key)?) {
             return None;
         }
         let Spooled { since, recorded, .. } = spooled;

@@ -24,9 +24,14 @@ impl Replica {
     /// Gives up an author id that others know, if the next write cannot be sent.
     pub(in crate::replica) fn renew_author_if_offline(&mut self) {
         let is_sent = |author| self.store.own_authors().get(&author).is_some_and(|own| own.is_sent);
-        if self.commands.author.is_some_and(is_sent) && !self.inbox.has_mailbox && !self.has_members() {
+        if self.commands.author.is_some_and(is_sent) && self.is_offline() {
             self.commands.author = None;
         }
+    }
+
+    /// Returns whether this replica reaches no mailbox and no member.
+    pub fn is_offline(&self) -> bool {
+        !self.inbox.has_mailbox && !self.has_members()
     }
 
     /// Returns the author's delivery after its transaction that begins with event `first`, or

@@ -54,12 +54,17 @@ impl Replica {
 
     /// Starts the answer to a complete request. If HELLO has left the peer's vector open, a descent
     /// finds it out first.
-    pub(super) fn on_request(
+    pub(in crate::replica) fn on_request(
         &mut self,
         peer: Peer,
         mut request: SessionRequest,
         now: Timestamp,
     ) -> Result<(), SessionError> {
+        if self.holds_back(peer, &request, now) {
+            self.cutoffs.held.retain(|peer, _| self.links.contains_key(peer));
+            self.cutoffs.held.insert(peer, request);
+            return Ok(());
+        }
         let ours = self.snapshot();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());

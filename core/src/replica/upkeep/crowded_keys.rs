@@ -11,11 +11,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{
-    causality::{Key, Kind, distinct},
+    causality::{Key, Kind, Succession, distinct},
     id::Dot,
     ordered::{OrderedMap, OrderedSet},
     replica::{Event, Output, Replica, write::pending_command::CommandKind},
-    rows::{Part, Place, RowKey},
+    rows::{self, Part, Place, RowKey},
     store::Scan,
     time::Timestamp,
 };
@@ -105,7 +105,17 @@ impl Replica {
         if siblings.len() <= self.config.siblings_max {
             return (Vec::new(), 0);
         }
-        let different = distinct(siblings.iter().map(|(_, value)| *value));
+        let different = match RowKey::of(key).filter(|_| siblings.iter().any(|(_, value)| value.is_hollow())) {
+            Some(row) => {
+                let mut folded = rows::live_entries(&self.store, &row);
+                rows::fold(&mut folded);
+                folded.retain(|entry| {
+                    entry.key == *key && entry.kind != Kind::Counter && !self.store.is_expired(entry.expires)
+                });
+                rows::distinct_origins(&folded)
+            }
+            None => distinct(siblings.iter().map(|(_, value)| *value)),
+        };
         let kept = &different[..different.len().min(self.values_max(key))];
         let surplus = siblings
             .iter()
@@ -119,10 +129,10 @@ impl Replica {
 
     /// Returns how many different values a key keeps.
     fn values_max(&self, key: &Key) -> usize {
-        // Different heads hold different fields, and different subtotals are no conflict.
+        // Different heads and successors hold different fields, and subtotals are no conflict.
         let keeps_all =
             RowKey::of(key).is_some_and(|row| matches!(row.place(key), Place::Head | Place::Field(_, Part::Subtotal)));
-        if keeps_all {
+        if keeps_all || Succession::of(key).is_some() {
             usize::MAX
         } else {
             self.config.siblings_max.max(1)

@@ -151,6 +151,16 @@ impl Replica {
         self.remove_dots(dots);
     }
 
+    /// Handles [`crate::replica::Input::DeleteExpired`].
+    pub(in crate::replica) fn hasten_deletion(&mut self, now: Timestamp) {
+        if let Some(deletion) = &mut self.upkeep.expiry.deletion
+            && self.store.first_expiry().is_some()
+        {
+            deletion.at = Some(now);
+            self.delete_expired(now);
+        }
+    }
+
     /// Writes an event that removes these entries. It names dots, so a renewal of their keys stays.
     fn remove_dots(&mut self, dots: Vec<Dot>) {
         if !dots.is_empty() {

@@ -4,4 +4,5 @@ pub(super) mod backlog;
 pub(super) mod crowded_keys;
 pub(super) mod expiry;
 mod join_event;
+mod pruning;
 pub(super) mod reload;

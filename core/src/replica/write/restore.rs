@@ -145,7 +145,10 @@ impl Restore {
                     .extract_if(.., is_later)
                     .filter(|entry| self.seen.covers(&entry.dot)),
             );
-            let is_same = reads_same(&present, &wanted);
+            let is_same = reads_same(&present, &wanted)
+                || row
+                    .as_ref()
+                    .is_some_and(|row| reads_same(&present, &pruned(row, &wanted)));
             if let Some(row) = &row {
                 self.list_edited(row, &wanted, &later, !is_same);
             }
@@ -196,6 +199,7 @@ impl Restore {
             return siblings.filter(|entry| !store.is_expired(entry.expires)).collect();
         };
         let mut wanted = rows::live_entries(self.backup.store(), &row);
+        rows::fold(&mut wanted);
         rows::take_expired(&row, &mut wanted, store.hidden_until());
         if !row.exists(&wanted) {
             return wanted;
@@ -248,6 +252,15 @@ fn leading_parts(row: &RowKey, present: &[Entry], wanted: &[Entry]) -> Vec<Vec<E
         .iter_mut()
         .for_each(|part| part.sort_unstable_by(rows::rank_order));
     parts
+}
+
+/// Returns the entries of a row without their dead values.
+fn pruned(row: &RowKey, entries: &[Entry]) -> Vec<Entry> {
+    let mut pruned = entries.to_vec();
+    for split in rows::split_dead(row, entries, |_| true) {
+        pruned[split.at].value = split.live.into();
+    }
+    pruned
 }
 
 /// Returns whether a field has a start, or would read differently with one.
@@ -317,12 +330,24 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
         let amount = rows::Shortfall::of(&shortfalls, whole.entry.hlc, whole.value).deleted_amount - added.amount;
         values.push(match rows::integer_of(whole.value) {
             Some(integer) => counter::encode(i64::try_from(i128::from(integer) + amount).ok()?),
-            None => whole.value.into(),
+            None => Value::from(&*whole.shown()),
         });
     }
     let key = row.field(name);
     let initial = field.whole.embedded.iter().filter(|one| !one.is_weak);
-    let markers = initial.map(|one| (row.with_digest(&key, &one.digest()), Value::from(cbor::UNDEFINED)));
+    let mut named = Vec::from_iter(initial.map(|one| row.with_digest(&key, &one.digest())));
+    // The backup may have pruned an initial value that the store still has.
+    named.extend(
+        field
+            .whole
+            .entries
+            .iter()
+            .map(|entry| entry.key.clone())
+            .filter(|other| *other != key),
+    );
+    named.sort_unstable();
+    named.dedup();
+    let markers = named.into_iter().map(|key| (key, Value::from(cbor::UNDEFINED)));
     let all = markers.chain(values.into_iter().map(|value| (key.clone(), value)));
     let entries = all
         .zip(0..)
@@ -332,7 +357,7 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
 
 fn unit_of(store: &Store, key: &Key, row: Option<&RowKey>) -> Vec<Entry> {
     match row {
-        Some(row) => rows::entries_of(store, row),
+        Some(row) => rows::folded_entries(store, row),
         None => store.siblings(key).map(Entry::from).collect(),
     }
 }

@@ -377,7 +377,11 @@ impl Outgoing {
     /// missing here, or if the receiver takes no more values.
     fn write_live(&mut self, live: EntryRef<'_>, is_key_known: bool, event: &mut Vec<u8>) {
         let loaded = self.loaded.remove(&live.dot).flatten().map(StoredValue::from);
-        let value = loaded.as_ref().unwrap_or(live.value);
+        // The entry may have become hollow during the read.
+        let value = loaded
+            .as_ref()
+            .filter(|_| !live.value.is_hollow())
+            .unwrap_or(live.value);
         let deferred =
             value.loaded().is_none() || self.defers_values && live.kind == Kind::Value && value.is_evictable();
         let live = EntryRef {

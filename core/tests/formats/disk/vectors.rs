@@ -25,7 +25,8 @@ fn matches_reads_and_continues_the_golden_vectors() {
 }
 
 #[test]
-fn reads_and_continues_both_layouts_of_format_12() {
+fn reads_and_continues_earlier_formats() {
+    read_and_continue("disk-13.2");
     read_and_continue("disk-12");
     read_and_continue("disk-12-9de12669");
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use gossipstore_core::{
     id::Dot,
-    replica::{CommandError, Config, Input, Operation, Outcome, Value, ValueRef, WriteBatch},
-    rows::{Loaded, Page, Query, Row},
+    replica::{CommandError, Config, Input, Operation, Outcome, Value, ValueRef, VersionVector, WriteBatch},
+    rows::{Loaded, Page, Query, Row, Sweep},
 };
 
+use super::{oracle::FIELDS, world::IDS};
 use crate::support::{Driver, connect, deliver, disconnect, rows};
 
 pub(super) struct Device {
@@ -15,6 +16,7 @@ pub(super) struct Device {
     disk: BTreeMap<Dot, Value>,
     /// How many of the driver's batches are on the disk.
     stored_batches: usize,
+    pub(super) may_prune: bool,
 }
 
 impl Device {
@@ -23,7 +25,13 @@ impl Device {
             driver: Driver::with(config),
             disk: BTreeMap::new(),
             stored_batches: 0,
+            may_prune: false,
         }
+    }
+
+    pub(super) fn allow_pruning(&mut self) {
+        self.may_prune = true;
+        self.driver.feed(Input::AllowPruning);
     }
 
     /// Stores the new values, so that the replica can evict them.
@@ -78,6 +86,7 @@ impl Device {
     pub(super) fn execute(&mut self, operation: Operation, loads_values: bool) -> Result<Outcome, CommandError> {
         let mut batch = WriteBatch {
             is_undoable: true,
+            may_prune: self.may_prune,
             ..WriteBatch::atomic([operation])
         };
         let evicted = batch.evicted_values(self.driver.replica.store()).into_iter();
@@ -86,6 +95,29 @@ impl Device {
             .map(|evicted| (evicted.dot, self.disk[&evicted.dot].clone()))
             .collect();
         rows::execute(&mut self.driver, batch)
+    }
+
+    /// Prunes all rows, which must not change how any of them reads.
+    pub(super) fn sweep(&mut self) -> Result<(), String> {
+        let before = IDS.map(|id| self.read(id));
+        let mut sweep = Sweep::new(VersionVector::new());
+        while let Some(rows) = sweep.next_rows(self.driver.replica.store()) {
+            for row in rows {
+                self.execute(Operation::Prune(row), true)
+                    .map_err(|error| error.to_string())?;
+                self.flush();
+            }
+        }
+        let after = IDS.map(|id| self.read(id));
+        // Markers of version 2 get other keys, and so other dots.
+        let shown = |rows: &[Result<Option<Row>, String>; 3]| {
+            rows.clone().map(|row| {
+                row.map(|row| row.map(|row| (row.updated_at, FIELDS.map(|field| rows::values_of(&row, field)))))
+            })
+        };
+        (shown(&before) == shown(&after))
+            .then_some(())
+            .ok_or_else(|| format!("a sweep turns {:?} into {:?}", shown(&before), shown(&after)))
     }
 
     pub(super) fn load(&self, dot: &Dot) -> Value {

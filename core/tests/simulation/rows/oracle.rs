@@ -64,10 +64,12 @@ pub(super) struct Oracle<'a> {
     calls: Vec<&'a Call>,
     /// The calls that a delete, an insert or a merge event has ended.
     ended: Calls,
+    /// Whether an item that a call has changed may be gone from an object or a set.
+    is_pruned: bool,
 }
 
 impl<'a> Oracle<'a> {
-    pub(super) fn new(mut calls: Vec<&'a Call>) -> Self {
+    pub(super) fn new(mut calls: Vec<&'a Call>, is_pruned: bool) -> Self {
         calls.sort_by_key(|call| (call.is_seed, std::cmp::Reverse(call.rank)));
         let ended = calls.iter().filter_map(|call| match &call.kind {
             Kind::Delete | Kind::Insert(_) => Some(&call.seen),
@@ -75,7 +77,11 @@ impl<'a> Oracle<'a> {
             _ => None,
         });
         let ended = ended.flatten().copied().collect();
-        Self { calls, ended }
+        Self {
+            calls,
+            ended,
+            is_pruned,
+        }
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -227,7 +233,7 @@ impl<'a> Oracle<'a> {
                 .try_for_each(|name| self.check_item(field, name, winner, shown))?;
             let is_lost = |whole: &&Written<'_>| {
                 !whole.is_optional
-                    && !shown.contains(&whole.value)
+                    && !shown.iter().any(|value| self.may_show(field, &whole.value, value))
                     && winner.is_some_and(|first| first.value != whole.value)
             };
             let lost = wholes.iter().find(is_lost);
@@ -236,6 +242,17 @@ impl<'a> Oracle<'a> {
             })
         }));
         results.into_iter().reduce(Result::or).expect("there is a candidate")
+    }
+
+    fn may_show(&self, field: &str, written: &Cbor, shown: &Cbor) -> bool {
+        let is_kept = |name| item_of(written, name) == item_of(shown, name) || self.may_be_pruned(field, name);
+        ITEMS.into_iter().all(is_kept)
+    }
+
+    fn may_be_pruned(&self, field: &str, name: &str) -> bool {
+        let is_edit =
+            |call: &&Call| matches!(call.kind, Kind::SetItem(other, item, _) if (other, item) == (field, name));
+        self.is_pruned && self.calls.iter().any(is_edit)
     }
 
     fn check_item(&self, field: &str, name: &str, winner: Option<&Written<'_>>, shown: &[Cbor]) -> Result<(), String> {
@@ -258,6 +275,14 @@ impl<'a> Oracle<'a> {
             || !self.keeps_markers()
         {
             may_be_first.push(above.clone());
+        }
+        // An edit that has ended since may have replaced an equal item. For a property it is later.
+        let follows = |call: &&Call| {
+            matches!(call.kind, Kind::SetItem(other, item, _) if (other, item) == (field, name))
+                && winner.is_some_and(|whole| field == SET || call.rank.0 > whole.call.rank.0)
+        };
+        if self.is_pruned && edits.is_empty() && self.calls.iter().any(follows) {
+            may_be_first.push(None);
         }
         let has_had = |edit: &&Call| {
             let mut seen = self.calls.iter().filter(|call| edit.seen.contains(&call.number));

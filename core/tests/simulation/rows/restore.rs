@@ -3,21 +3,21 @@
 
 use gossipstore_core::{
     id::Dot,
-    replica::{Operation, Replica, Restore, Value, Write},
+    replica::{Operation, Replica, Restore, Scan, Value, Write},
     rows::{Loaded, Row},
     testing::reopen,
 };
 
 use super::{
-    oracle::FIELDS,
-    world::{IDS, World, operation},
+    oracle::{FIELDS, OBJECT, SET},
+    world::{IDS, Pruning, World, is_successor, operation},
 };
 use crate::support::{config, put, rows, stored};
 
 const KEYS: [&str; 3] = ["a", "b", "counter"];
 
-pub(super) fn run(seed: u64) -> Result<(), String> {
-    let mut world = World::new(seed);
+pub(super) fn run(seed: u64, pruning: Pruning) -> Result<(), String> {
+    let mut world = World::new(seed, pruning);
     random_steps(&mut world)?;
     let source = world.random.below(world.devices.len());
     let driver = &world.devices[source].driver;
@@ -26,7 +26,7 @@ pub(super) fn run(seed: u64) -> Result<(), String> {
     random_steps(&mut world)?;
     world.settle();
 
-    let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"));
+    let mut expected = reading(&backup(), pruning, |_| unreachable!("a backup is in memory"));
     let mut restore = Restore::new(&world.devices[0].driver.replica, backup(), false);
     let is_disturbed = world.random.chance(30);
     if is_disturbed {
@@ -38,13 +38,14 @@ pub(super) fn run(seed: u64) -> Result<(), String> {
         world.settle();
         expected[0] = format!("{:?}", [b"concurrent"]);
     }
-    while let Some(batch) = restore.next_batch(&world.devices[0].driver.replica) {
+    while let Some(mut batch) = restore.next_batch(&world.devices[0].driver.replica) {
+        batch.may_prune = world.devices[0].may_prune;
         rows::execute(&mut world.devices[0].driver, batch).map_err(|error| error.to_string())?;
     }
     world.settle();
     for device in &mut world.devices {
         device.flush();
-        let actual = reading(&device.driver.replica, |dot| device.load(dot));
+        let actual = reading(&device.driver.replica, pruning, |dot| device.load(dot));
         if let Some((actual, expected)) = actual
             .iter()
             .zip(&expected)
@@ -53,9 +54,17 @@ pub(super) fn run(seed: u64) -> Result<(), String> {
             return Err(format!("it reads {actual}, and the backup {expected}"));
         }
     }
+    if pruning == Pruning::AtOnce {
+        world.devices[0].sweep()?;
+    }
     let replica = &world.devices[0].driver.replica;
     let again = Restore::new(replica, backup(), false).next_batch(replica);
-    let is_done = is_disturbed || again.is_none_or(|batch| batch.operations.is_empty());
+    // A restore reads no evicted values, and so cannot tell what such a successor has.
+    let mut entries = replica.store().entries(&Scan::default());
+    let is_unknown = entries.any(|entry| is_successor(entry.key) && entry.value.loaded().is_none());
+    // A backup may have markers of version 2, which a sweep replaces.
+    let is_exempt = is_disturbed || is_unknown || pruning == Pruning::Later;
+    let is_done = is_exempt || again.is_none_or(|batch| batch.operations.is_empty());
     is_done.then_some(()).ok_or("a second restore writes again".into())
 }
 
@@ -79,13 +88,13 @@ fn random_steps(world: &mut World) -> Result<(), String> {
         };
         // The row may be missing, or the key no counter.
         let _ = world.devices[at].execute(operation, true);
-        world.devices[at].flush();
+        world.end_step(at)?;
     }
     Ok(())
 }
 
 /// Returns all values of each key, and of each field of each row, the winner first.
-fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value) -> Vec<String> {
+fn reading(replica: &Replica, pruning: Pruning, load: impl Fn(&Dot) -> Value) -> Vec<String> {
     let key = |key| {
         let siblings = replica.siblings(key).values;
         format!(
@@ -93,12 +102,20 @@ fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value) -> Vec<String> {
             Vec::from_iter(siblings.iter().filter_map(|sibling| sibling.value.loaded()))
         )
     };
+    let values = |row: &Row, field| {
+        let mut values = rows::values_of(row, field);
+        // A losing object or set may lack items in the backup that the store has not pruned.
+        if pruning != Pruning::Never && [OBJECT, SET].contains(&field) {
+            values.truncate(1);
+        }
+        values
+    };
     let row = |id| {
         let row = Row::read(replica.store(), &rows::key(id), &mut |evicted| {
             Loaded::Found(load(&evicted.dot))
         });
         let row = row.expect("nothing is pending").expect("a readable row");
-        format!("{:?}", row.map(|row| FIELDS.map(|field| rows::values_of(&row, field))))
+        format!("{:?}", row.map(|row| FIELDS.map(|field| values(&row, field))))
     };
     KEYS.map(key).into_iter().chain(IDS.map(row)).collect()
 }

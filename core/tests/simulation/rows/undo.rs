@@ -6,21 +6,22 @@ use std::collections::BTreeSet;
 use gossipstore_core::{
     id::Dot,
     replica::{FieldOperation, Operation, Replica, Value},
+    rows::Row,
 };
 
 use super::{
     device::Device,
-    oracle::{COUNTER, FIELDS},
-    world::{World, operation},
+    oracle::{COUNTER, FIELDS, OBJECT},
+    world::{Pruning, World, is_successor, operation},
 };
 use crate::support::rows::{self, Cbor, object, values_of};
 
 const ID: &str = "r";
 const STEPS: usize = 40;
 
-pub(super) fn run(seed: u64) -> Result<(), String> {
-    random_steps(World::new(seed))?;
-    undone_deletes(World::new(seed))
+pub(super) fn run(seed: u64, pruning: Pruning) -> Result<(), String> {
+    random_steps(World::new(seed, pruning))?;
+    undone_deletes(World::new(seed, pruning))
 }
 
 fn random_steps(mut world: World) -> Result<(), String> {
@@ -36,13 +37,15 @@ fn random_steps(mut world: World) -> Result<(), String> {
             }
             _ => stacks[at].push(step(&mut world, at)?),
         }
-        world.devices[at].flush();
+        world.end_step(at)?;
     }
     Ok(())
 }
 
 /// Makes some calls, undoes and redoes them, and returns the records for the next undo.
 fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
+    let has_pruning = world.devices[at].may_prune;
+    let reading = |device: &Device| reading(device, has_pruning);
     let before = reading(&world.devices[at])?;
     let (mut records, mut kinds) = (Vec::new(), Vec::new());
     for _ in 0..=world.random.below(3) {
@@ -60,6 +63,9 @@ fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
     }
     if world.random.chance(50) {
         return Ok(records);
+    }
+    if has_pruning {
+        world.end_step(at)?;
     }
     let device = &mut world.devices[at];
     let after = reading(device)?;
@@ -83,6 +89,7 @@ fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> 
         replica
             .live_dots()
             .filter(|dot| dot.author.member() != replica.member() && !is_subtotal(replica, dot))
+            .filter(|dot| !replica.store().key_of(dot).is_some_and(|key| is_successor(key)))
             .collect()
     };
     let before = foreign(device);
@@ -101,8 +108,16 @@ fn is_subtotal(replica: &Replica, dot: &Dot) -> bool {
 }
 
 /// Returns all values of each field.
-fn reading(device: &Device) -> Result<Option<[Vec<Cbor>; 5]>, String> {
-    Ok(device.read(ID)?.map(|row| FIELDS.map(|field| values_of(&row, field))))
+fn reading(device: &Device, has_pruning: bool) -> Result<Option<[Vec<Cbor>; 5]>, String> {
+    let values = |row: &Row, field| {
+        let mut values = values_of(row, field);
+        // An undo may give a losing object properties back that were pruned before its step.
+        if has_pruning && field == OBJECT {
+            values.truncate(1);
+        }
+        values
+    };
+    Ok(device.read(ID)?.map(|row| FIELDS.map(|field| values(&row, field))))
 }
 
 /// One device deletes the row and undoes that, while all count. No increment is lost or doubled.

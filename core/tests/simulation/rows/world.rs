@@ -38,10 +38,21 @@ pub(super) struct World {
     /// The state of a row that the caller on a device has last read.
     reads: BTreeMap<(usize, &'static str), (RowVersion, Calls)>,
     values: usize,
+    /// Decides on sweeps, apart from `random`, so that a seed has the same calls with each pruning.
+    sweeps: Option<Random>,
+}
+
+/// When the devices begin to prune rows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Pruning {
+    Never,
+    AtOnce,
+    /// With the first sweep, which finds rows of version 2.
+    Later,
 }
 
 impl World {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, pruning: Pruning) -> Self {
         let mut random = Random::new(seed);
         let (size, siblings_max) = (random.pick(&[2, 3, 3, 5]), random.pick(&[2, 16]));
         let devices = (0..size).map(|at| {
@@ -51,6 +62,9 @@ impl World {
                 ..config(at)
             });
             device.driver.now.0 += random.pick(&[0, 0, 0, 3_600_000, 86_400_000]);
+            if pruning == Pruning::AtOnce {
+                device.allow_pruning();
+            }
             device
         });
         Self {
@@ -60,12 +74,13 @@ impl World {
             writers: BTreeMap::new(),
             reads: BTreeMap::new(),
             values: 0,
+            sweeps: (pruning != Pruning::Never).then(|| Random::new(!seed)),
         }
     }
 
     /// Runs a schedule, and returns how many rows it has checked.
-    pub(super) fn run(seed: u64) -> Result<usize, String> {
-        let mut world = Self::new(seed);
+    pub(super) fn run(seed: u64, pruning: Pruning) -> Result<usize, String> {
+        let mut world = Self::new(seed, pruning);
         let (exchanges, deletes) = (world.random.pick(&[15, 40, 60]), world.random.pick(&[0, 4, 10]));
         let mut checked = 0;
         for step in 0..STEPS {
@@ -78,7 +93,7 @@ impl World {
                 15..22 => world.wait_for_merge_events(at),
                 _ => world.call(at, id, deletes)?,
             }
-            world.devices[at].flush();
+            world.end_step(at)?;
             checked += world
                 .check(at)
                 .map_err(|violation| format!("step {step}, device {at}: {violation}"))?;
@@ -96,11 +111,26 @@ impl World {
             world.devices[0]
                 .execute(rows::delete(id), true)
                 .map_err(|error| error.to_string())?;
+            world.devices[0].flush();
+        }
+        if pruning != Pruning::Never {
+            // A successor may have been concurrent with the delete of its row.
+            world.devices[0].sweep()?;
         }
         match world.devices[0].driver.replica.store().is_empty() {
             true => Ok(checked),
             false => Err("a delete leaves entries".into()),
         }
+    }
+
+    /// Stores the values of a device, and now and then sweeps it.
+    pub(super) fn end_step(&mut self, at: usize) -> Result<(), String> {
+        self.devices[at].flush();
+        if self.sweeps.as_mut().is_some_and(|random| random.chance(15)) {
+            self.devices.iter_mut().for_each(Device::allow_pruning);
+            self.devices[at].sweep()?;
+        }
+        Ok(())
     }
 
     /// Lets a device meet another one, or receive some of its gossip.
@@ -136,6 +166,7 @@ impl World {
                 .map(|(_, call)| call)
                 .filter(|call| call.id == id)
                 .collect(),
+            self.sweeps.is_some(),
         )
     }
 
@@ -275,7 +306,8 @@ impl World {
                 // marker.
                 let is_beside = |key: &str| matches!(kind, Kind::Set(..)) && is_part_of_a_field(key);
                 let entries = batch.entries.iter();
-                let entries = entries.filter(|entry| !entry.key.ends_with("\0d") && !is_beside(&entry.key));
+                let entries = entries
+                    .filter(|entry| !entry.key.ends_with("\0d") && !is_beside(&entry.key) && !is_successor(&entry.key));
                 let entry = entries.min_by_key(|entry| entry.value.loaded().is_some_and(|value| **value == UNDEFINED));
                 let rank = entry.map(|entry| (entry.hlc, entry.dot));
                 let dot = Dot::new(batch.vector[0].0, batch.vector[0].1);
@@ -385,6 +417,10 @@ pub(super) fn operation(id: &str, kind: &Kind, version: RowVersion) -> Operation
         ..rows::change(field, operation)
     };
     Operation::Row(rows::key(id), RowAction::Update([change].into()))
+}
+
+pub(super) fn is_successor(key: &str) -> bool {
+    key.split('\0').nth(4).is_some_and(|part| part.starts_with('s'))
 }
 
 /// Returns whether a key lies below a field, and holds no whole value of it.

@@ -19,7 +19,7 @@ mod links;
 mod meaning;
 mod member;
 mod oracle;
-mod packs;
+pub mod packs;
 mod relays;
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};

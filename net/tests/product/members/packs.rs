@@ -54,16 +54,20 @@ impl SentPack {
         }
     }
 
-    /// Returns the key of a pack, or all keys of a key pack, from the header.
     pub(super) fn key_ids(&self) -> Vec<KeyId> {
-        let mut reader = Reader::new(&self.header[104..]);
-        let _ = (reader.varint(), reader.take(32));
-        if reader.byte() != Ok(1) {
-            return vec![*self.header[80..].first_chunk().unwrap()];
-        }
-        let _ = (reader.take(16), reader.varint());
-        reader.rest().as_chunks().0.into()
+        key_ids(&self.header)
     }
+}
+
+/// Returns the key of a pack, or all keys of a key pack, given its header.
+pub fn key_ids(header: &[u8]) -> Vec<KeyId> {
+    let mut reader = Reader::new(&header[104..]);
+    let _ = (reader.varint(), reader.take(32));
+    if reader.byte() != Ok(1) {
+        return vec![*header[80..].first_chunk().unwrap()];
+    }
+    let _ = (reader.take(16), reader.varint());
+    reader.rest().as_chunks().0.into()
 }
 
 impl World {

@@ -7,7 +7,9 @@ import { GossipStoreError } from '../../replicated-store.js';
 import type { Access } from '../../writes/writer.js';
 import { type Scrubber, scrubberOf } from './scrubber.js';
 
-/** The update of a scrub. With it, the engine stores only the compaction, at its original's time. */
+/**
+ * The update of a scrub. With it, the engine stores only the compaction, at its original's time.
+ */
 const NO_EDIT = new Uint8Array();
 
 /** How many rows are listed at once, and how many documents share the wait for the disk. */

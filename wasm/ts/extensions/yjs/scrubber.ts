@@ -54,7 +54,8 @@ function scrub(update: Uint8Array, deleted: DeleteSet): Uint8Array | undefined {
     for (const deletion of deletions) ofClient.push(deletion);
     return withoutContent(struct, deletions);
   });
-  // The update deletes the scrubbed content itself, because a restore may put its original beside it.
+  // The update deletes the scrubbed content itself, because a restore may put its original beside
+  // it.
   return scrubbed.clients.size > 0 ? encode(parts, mergeDeleteSets([ds, scrubbed])) : undefined;
 }
 

@@ -333,12 +333,15 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * `openLink`. Without a page, as in Node, it is only the fragment, which `join` takes, too. It
    * works once a relay or a member has learned of it, which `synced` waits for.
    *
+   * Its holder gets no data that is deleted or replaced now. If there is any, the next upload sends
+   * the whole store.
+   *
    * Without options it is for writers, and the same one is returned for some days, until six
-   * members have used it. Other members than admins get the one that they came by, while that is
-   * open, and `NotAllowed` otherwise. Rejects with `InvalidOptions` for a store without relays,
-   * because its members could not find each other. With a `ttl`, it waits up to five seconds for
-   * the clock of a relay, and rejects with `WrongClock` if that of this device is ahead by more
-   * than the `ttl`.
+   * members have used it. After a delete or an overwrite it is a new one, up to four times in those
+   * days. Other members than admins get the one that they came by, while that is open, and
+   * `NotAllowed` otherwise. Rejects with `InvalidOptions` for a store without relays, because its
+   * members could not find each other. With a `ttl`, it waits up to five seconds for the clock of a
+   * relay, and rejects with `WrongClock` if that of this device is ahead by more than the `ttl`.
    *
    * The link keeps the page's route, as in `#/board?join=…`, so the app must not use a field
    * `join`. It works at the relays that this device has reached, and `status.pending` counts it

@@ -32,7 +32,7 @@ impl CausalView {
                     winners.extend(read.map(|entry| entry.dot));
                 }
                 Operation::Row(row, RowAction::Update(_) | RowAction::Upsert(_)) => {
-                    for Register { entries, .. } in Register::all(row, rows::entries_of(store, row).iter()) {
+                    for Register { entries, .. } in Register::all(row, rows::folded_entries(store, row).iter()) {
                         let winner = entries.iter().copied().find(|entry| !rows::is_marker(entry));
                         let read = entries.iter().filter(|entry| is_read_with(winner, entry));
                         winners.extend(read.map(|entry| entry.dot));
@@ -58,6 +58,7 @@ impl CausalView {
 pub(super) fn is_read_with(winner: Option<&Entry>, entry: &Entry) -> bool {
     winner.is_some_and(|winner| {
         winner.dot == entry.dot
-            || winner.kind == entry.kind && (entry.kind == Kind::Counter || winner.value == entry.value)
+            || winner.kind == entry.kind
+                && (entry.kind == Kind::Counter || rows::have_same_origin(&winner.value, &entry.value))
     })
 }

@@ -2,11 +2,15 @@
 
 use alloc::vec::Vec;
 
-use super::causal_view::{CausalView, is_read_with};
+use super::{
+    causal_view::{CausalView, is_read_with},
+    pruning::Successors,
+};
 use crate::{
-    causality::{Dots, Entry, Key, Kind, StoredValue},
+    causality::{Dots, Entry, Key, Kind, StoredValue, Value},
     id::{AuthorId, Dot},
     limits::DOT_NUMBER_MAX,
+    ordered::OrderedMap,
     rows::{self, RowKey},
     store::Store,
     time::{Hlc, Timestamp},
@@ -21,6 +25,8 @@ pub(in crate::replica) struct Writer<'a> {
     pub(super) view: Option<&'a CausalView>,
     /// The expiry of the present operation's value, if it has one.
     pub(super) expires: Option<Timestamp>,
+    /// See [`WriteBatch::may_prune`](super::WriteBatch::may_prune).
+    pub(super) may_prune: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -30,6 +36,7 @@ impl<'a> Writer<'a> {
             author,
             view,
             expires: None,
+            may_prune: false,
         }
     }
 
@@ -137,6 +144,8 @@ pub(super) struct Draft {
     pub(super) hidden: Vec<Entry>,
     /// The entries of the store that the operations have removed.
     pub(super) removed: Vec<Entry>,
+    /// The other lists have the values of these in their predecessors.
+    pub(super) successors: Successors,
     /// Whether the entries are those of a backup, each with its own expiry.
     pub(super) is_restored: bool,
     /// The timestamp of new entries: that of the transaction, unless the row or key has later
@@ -148,16 +157,25 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Copies the entries of a plain key, or of the row with this head, for a transaction with the
-    /// timestamp `hlc`.
-    pub(super) fn read(store: &Store, unit: &Key, hlc: Hlc) -> Self {
+    /// timestamp `hlc`. `values` has evicted values.
+    pub(super) fn read(store: &Store, unit: &Key, hlc: Hlc, values: &OrderedMap<Dot, Value>) -> Self {
+        let load = |mut entry: Entry| {
+            // An entry may have become hollow since its value was read.
+            if let Some(value) = values.get(&entry.dot).filter(|_| entry.value.loaded().is_none()) {
+                entry.value = Value::clone(value).into();
+            }
+            entry
+        };
+        let mut successors = Successors::default();
         let (hidden, entries): (Vec<_>, Vec<_>) = match RowKey::of(unit) {
             Some(row) => {
-                let mut entries = rows::live_entries(store, &row);
+                let mut entries = Vec::from_iter(rows::live_entries(store, &row).into_iter().map(load));
+                successors.stored = rows::fold(&mut entries);
                 (rows::take_expired(&row, &mut entries, store.hidden_until()), entries)
             }
             None => store
                 .live_siblings(unit)
-                .map(Entry::from)
+                .map(|entry| load(entry.into()))
                 .partition(|entry| store.is_expired(entry.expires)),
         };
         Self {
@@ -165,6 +183,7 @@ impl Draft {
             hlc: later_than(entries.iter().chain(&hidden), hlc),
             entries,
             hidden,
+            successors,
             ..Self::default()
         }
     }

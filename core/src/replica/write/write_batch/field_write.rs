@@ -103,8 +103,8 @@ impl FieldWriter<'_> {
         let wholes = self.field.whole.entries.iter().filter(|entry| is_seen(entry));
         let mut earlier_keys = Vec::from_iter(
             wholes
-                .filter_map(|entry| entry.value.loaded())
-                .flat_map(|whole| self.property_keys(whole)),
+                .filter_map(|entry| Candidate::of(entry))
+                .flat_map(|whole| self.property_keys(whole.value)),
         );
         earlier_keys.sort_unstable();
         let (mut pins, mut renewed) = (Vec::new(), Vec::new());
@@ -273,11 +273,28 @@ impl FieldWriter<'_> {
                 self.check_removal(value, containers.as_ref().err().copied())?;
             }
             let removes_before = changes.removes().len();
-            let keys = self.replace(&register, key.clone(), changes);
+            let mut keys = self.replace(&register, key.clone(), changes);
+            let (mut key, mut was_removed) = (key, false);
+            if kind == Item::Element {
+                let removal = self.row.removal(&self.change.field, name);
+                let removals = Register::find(self.row, self.field.entries, &removal);
+                was_removed = removals.latest().is_some();
+                self.replace(&removals, removal.clone(), changes);
+                if value != UNDEFINED && was_removed {
+                    // The embedded element stays replaced: a concurrent successor may have it.
+                    changes.put(removal, UNDEFINED);
+                } else if value == UNDEFINED && (self.writer.may_prune || was_removed) {
+                    keys = [removal.clone()].into();
+                    key = removal;
+                }
+            }
             // Without a marker, the item of a container would show again.
-            let needs_marker =
-                || is_missing || containers.is_err() || !register.embedded.is_empty() || self.field.is_seeded(name);
-            if value != UNDEFINED || needs_marker() {
+            let may_be_embedded = || {
+                containers
+                    .as_ref()
+                    .map_or(true, |all| all.iter().any(|one| one.had(name)))
+            };
+            if value != UNDEFINED || is_missing || was_removed || may_be_embedded() || self.field.is_seeded(name) {
                 put_once(keys, value, changes);
             } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
                 // A delete leaves no entry. The trace gives the row its time, keeps the start of
@@ -327,15 +344,14 @@ impl FieldWriter<'_> {
         let embedded_winner = unreplaced.iter().find(|one| could_see(one.entry));
         let embedded_winner =
             embedded_winner.filter(|one| entry_winner.is_none_or(|entry| rows::outranks(one.entry, entry)));
-        let shown = embedded_winner.map(|one| one.value);
-        let shown = shown.or_else(|| Some(entry_winner?.value.loaded()?));
+        let shown = embedded_winner.copied().or_else(|| Candidate::of(entry_winner?));
         let has_read = self.writer.has_read(entry_winner);
         let is_blind = self.change.seen.includes_winners();
 
         let is_shown = |entry: &Entry| match embedded_winner {
             // A marker holds no value that could be lost.
             _ if rows::is_marker(entry) => could_see(entry),
-            Some(winner) => holds(entry, winner.value),
+            Some(winner) => Candidate::of(entry).is_some_and(|one| one.equals(winner)),
             None => has_read(entry),
         };
         let mut keys = Vec::new();
@@ -350,7 +366,8 @@ impl FieldWriter<'_> {
                 }
             }
         }
-        let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;
+        let is_replaced =
+            |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && shown.is_some_and(|shown| shown.equals(one));
         let replaced = unreplaced.iter().filter(|one| !one.is_weak).filter(is_replaced);
         keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
         keys.sort_unstable();

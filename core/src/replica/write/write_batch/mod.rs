@@ -13,6 +13,7 @@ mod key_write;
 mod needed_values;
 mod plan;
 mod planner;
+mod pruning;
 mod rewrite;
 mod row_write;
 mod undo;
@@ -35,7 +36,7 @@ use crate::{
     id::Dot,
     ordered::OrderedMap,
     replica::CommandError,
-    rows::{RowKey, RowVersion},
+    rows::{RowKey, RowVersion, is_metadata},
     time::Timestamp,
 };
 
@@ -55,6 +56,8 @@ pub struct WriteBatch {
     pub is_atomic: bool,
     /// Whether the [`Outcome`] has an undo record. It covers the rows, and no plain keys.
     pub is_undoable: bool,
+    /// Whether the membership log allows pruning. If not, the batch writes rows of version 2.
+    pub may_prune: bool,
     /// When the caller made the writes, if that was before the command arrived.
     pub time: Option<Timestamp>,
     /// The values of [`Self::evicted_values`], as far as they could be read. Without them, a write
@@ -95,6 +98,8 @@ pub enum Operation {
     Rewrite(Key, Vec<Entry>, Arc<VersionVector>),
     /// Like [`Self::Rewrite`], only for the keys of these entries.
     RewritePart(Key, Vec<Entry>, Arc<VersionVector>),
+    /// Drops the dead values of a row. It reads as before.
+    Prune(RowKey),
 }
 
 /// The result of a [`WriteBatch`].
@@ -127,6 +132,17 @@ impl WriteBatch {
             is_atomic: true,
             ..Self::default()
         }
+    }
+
+    /// Returns whether it may replace an embedded value in a row of the application.
+    pub fn updates_rows(&self) -> bool {
+        self.operations
+            .iter()
+            .any(|operation| match operation.without_expiry() {
+                Operation::Row(row, RowAction::Update(_) | RowAction::Upsert(_)) => !is_metadata(row.head()),
+                Operation::Prune(_) => true,
+                _ => false,
+            })
     }
 
     pub(super) fn only_deletes(&self) -> bool {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{FieldChange, FieldOperation, Operation, RowAction, WriteBatch, undo_record};
 use crate::{
-    causality::{Entry, ValueRef},
+    causality::{Entry, Succession, ValueRef},
     id::Dot,
     limits::UNDO_BYTES_MAX,
     ordered::OrderedMap,
@@ -70,9 +70,7 @@ impl Needed {
                     .iter()
                     .flat_map(|record| undo_record::decode(record).unwrap_or_default());
                 for (row, differences) in rows {
-                    let entries = rows::entries_of(store, &row);
-                    let has_properties = entries.iter().any(|entry| is_property(&row, entry));
-                    for entry in entries {
+                    for entry in rows::entries_of(store, &row) {
                         let difference = differences.get(&*row.register_of(&entry.key));
                         // A scrub gives an added update another key.
                         let may_be_scrubbed = row.update_of(&entry.key).is_some()
@@ -80,10 +78,23 @@ impl Needed {
                         if may_be_scrubbed || difference.is_some_and(|difference| !difference.added.is_empty()) {
                             self.for_undo.insert(entry.dot, entry.clone());
                         }
-                        // The digests of an object that comes back may be those of initial values.
-                        if has_properties && entry.key == *row.head() {
+                        // These may have been pruned, and may get values back.
+                        let is_of_batch = |name| differences.contains_key(&row.field(name));
+                        if is_container(&row, &entry) && row.field_of(&entry.key).is_none_or(is_of_batch) {
                             self.for_planning.insert(entry.dot, entry);
                         }
+                    }
+                }
+            }
+            Operation::Prune(row) => {
+                let entries = rows::entries_of(store, row);
+                for of_field in entries.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
+                    let is_item =
+                        |entry: &Entry| matches!(row.place(&entry.key), Place::Field(_, part) if part.is_of_items());
+                    if row.field_of(&of_field[0].key).is_none() || of_field.iter().any(is_item) {
+                        let containers = of_field.iter().filter(|entry| is_container(row, entry));
+                        self.for_planning
+                            .extend(containers.map(|entry| (entry.dot, entry.clone())));
                     }
                 }
             }
@@ -115,6 +126,7 @@ impl Needed {
     }
 }
 
-fn is_property(row: &RowKey, entry: &Entry) -> bool {
-    matches!(row.place(&entry.key), Place::Field(_, Part::Property(_)))
+/// Returns whether an entry may embed values: a head, a whole value, or a successor of either.
+fn is_container(row: &RowKey, entry: &Entry) -> bool {
+    matches!(row.place(&entry.key), Place::Head | Place::Field(_, Part::Whole)) || Succession::of(&entry.key).is_some()
 }

@@ -5,13 +5,18 @@ use alloc::{collections::VecDeque, vec::Vec};
 use super::{
     Outcome,
     draft::{Draft, is_new},
+    pruning::Pruned,
 };
 use crate::{
     causality::{Dots, Entry, is_reserved},
     id::Dot,
-    limits::REMOVES_MAX,
+    limits::{REMOVES_MAX, TXN_EVENTS_MAX},
     time::Hlc,
 };
+
+/// How many values a batch prunes in passing. The others wait for a sweep, so that a long batch
+/// does not take twice its time.
+const IN_PASSING_MAX: usize = 1_000;
 
 /// The transaction that a command makes.
 #[derive(Debug, Default)]
@@ -20,6 +25,8 @@ pub(in crate::replica) struct Plan {
     pub(in crate::replica) outcome: Outcome,
     /// The removed entries of rows that no event names yet. Few events remove all of them.
     deleted: Vec<Dot>,
+    /// The successors that are written as far as the transaction has room.
+    optional: Vec<Entry>,
     /// The timestamp of the transaction, if its entries depend on it.
     pub(in crate::replica) hlc: Option<Hlc>,
 }
@@ -61,7 +68,10 @@ impl Plan {
     }
 
     /// Adds the events that turn the entries of the store into those of a draft.
-    pub(super) fn add(&mut self, draft: Draft) {
+    pub(super) fn add(&mut self, draft: Draft, pruned: Pruned) {
+        self.events.extend(pruned.required.into_iter().map(PlannedEvent::Put));
+        self.optional.extend(pruned.optional);
+        self.deleted.extend(pruned.orphans);
         let is_row = is_reserved(&draft.unit);
         // A row expires as a whole, with the last of its heads. An entry that is put back keeps its
         // expiry.
@@ -93,8 +103,17 @@ impl Plan {
         }
     }
 
-    pub(super) fn flush_deletes(&mut self) {
+    /// Returns whether the next draft may be pruned in passing.
+    pub(super) fn prunes_in_passing(&self) -> bool {
+        self.optional.len() < IN_PASSING_MAX
+    }
+
+    /// Adds the events that all drafts share.
+    pub(super) fn flush(&mut self) {
         let deleted = core::mem::take(&mut self.deleted);
         self.delete(&deleted);
+        let room = TXN_EVENTS_MAX.saturating_sub(self.events.len());
+        let optional = core::mem::take(&mut self.optional).into_iter().take(room);
+        self.events.extend(optional.map(PlannedEvent::Put));
     }
 }

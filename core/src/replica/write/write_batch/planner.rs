@@ -10,7 +10,7 @@ use super::{
     draft::{Draft, Writer},
     key_write,
     plan::Plan,
-    rewrite, row_write, undo,
+    pruning, rewrite, row_write, undo,
     undo_record::{self, Recorder},
 };
 use crate::{
@@ -95,7 +95,10 @@ impl Planner {
         author: AuthorId,
         budget: &mut Budget,
     ) -> Result<Option<Plan>, CommandError> {
-        let writer = Writer::new(store, author, self.batch.view.as_ref());
+        let writer = Writer {
+            may_prune: self.batch.may_prune,
+            ..Writer::new(store, author, self.batch.view.as_ref())
+        };
         while budget.spend(1) {
             if let Some(operation) = self.batch.operations.get(self.applied) {
                 match self.drafts.apply(operation, writer) {
@@ -106,11 +109,12 @@ impl Planner {
                     Ok(()) => {}
                 }
                 self.applied += 1;
-            } else if let Some(draft) = self.drafts.list.pop_front() {
+            } else if let Some(mut draft) = self.drafts.list.pop_front() {
+                let pruned = pruning::finish(&mut draft, writer.may_prune, self.plan.prunes_in_passing());
                 if self.batch.is_undoable {
-                    self.undo_record.add(&draft, store);
+                    self.undo_record.add(&draft, &pruned.dead, store);
                 }
-                self.plan.add(draft);
+                self.plan.add(draft, pruned);
             } else {
                 return self.finish().map(Some);
             }
@@ -120,7 +124,7 @@ impl Planner {
 
     fn finish(&mut self) -> Result<Plan, CommandError> {
         let mut plan = core::mem::take(&mut self.plan);
-        plan.flush_deletes();
+        plan.flush();
         core::mem::take(&mut self.undo_record).finish(&mut plan.outcome);
         match plan.events.len() {
             events if events > TXN_EVENTS_MAX => Err(CommandError::TransactionTooLarge { events }),
@@ -146,6 +150,10 @@ impl Drafts {
                 key_write::apply(self.get(write.key(), store), write, &writer)
             }
             Operation::Row(row, action) => row_write::apply(self.get(row.head(), store), row, action, &writer),
+            Operation::Prune(row) => {
+                pruning::sweep(self.get(row.head(), store), row, &writer);
+                Ok(())
+            }
             Operation::Undo(records) => {
                 for record in records.iter().rev() {
                     for (row, differences) in undo_record::decode(record)? {
@@ -165,20 +173,14 @@ impl Drafts {
             .entry(store.hash(unit), |at| unit_at(at) == unit, |at| store.hash(unit_at(at)));
         let at = *position.or_insert(self.list.len() as u32).get() as usize;
         if at == self.list.len() {
-            let mut draft = Draft::read(store, unit, self.hlc);
-            for entry in &mut draft.entries {
-                if let Some(value) = self.values.get(&entry.dot) {
-                    entry.value = Value::clone(value).into();
-                }
-            }
-            self.list.push_back(draft);
+            self.list.push_back(Draft::read(store, unit, self.hlc, &self.values));
         }
         &mut self.list[at]
     }
 }
 
 fn version_of(store: &Store, row: &RowKey) -> RowVersion {
-    let entries = rows::entries_of(store, row);
+    let entries = rows::folded_entries(store, row);
     match row.exists(&entries) {
         true => RowVersion::of(&entries),
         false => RowVersion::default(),

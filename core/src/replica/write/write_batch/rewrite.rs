@@ -6,10 +6,11 @@ use super::{
     CommandError,
     draft::{Changes, Draft, Writer},
     key_write::{self, sum},
+    pruning,
 };
 use crate::{
     causality::{Entry, Key, Kind, VersionVector, is_reserved},
-    rows::{Part, Place, RowKey, siblings_in},
+    rows::{self, Part, Place, RowKey, siblings_in},
 };
 
 /// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`]. With `is_part`,
@@ -29,6 +30,19 @@ pub(super) fn apply(
         .all(|entry| belongs(entry) && entry.value.loaded().is_some())
     {
         return Err(CommandError::Malformed);
+    }
+    if let Some(row) = &row {
+        // An entry that lacks values of its copy in the backup gets them, and stays.
+        let splits = rows::split_dead(row, &draft.entries, |_| true);
+        let contested = Vec::from_iter(splits.iter().map(|split| draft.entries[split.at].clone()));
+        let is_container = |entry: &&Entry| matches!(row.place(&entry.key), Place::Head | Place::Field(_, Part::Whole));
+        for entry in wanted.iter().filter(is_container) {
+            let is_pruned = |present: &Entry| rows::is_pruned(&present.value) && present.is_copy_of(entry);
+            let is_contested = writer.may_prune && contested.iter().any(|present| present.is_copy_of(entry));
+            if is_contested || draft.siblings(&entry.key).iter().any(is_pruned) {
+                pruning::refill(draft, row, entry, is_contested);
+            }
+        }
     }
     let others = if is_part { &[] } else { &draft.entries[..] };
     let mut keys: Vec<&Key> = others.iter().chain(wanted).map(|entry| &entry.key).collect();
@@ -111,14 +125,15 @@ fn rewrite_plain_key(
 }
 
 /// Returns whether two lists of entries read the same: keys, values, their order and expiry. In a
-/// row also their timestamps, which give its time and rank the values under different keys.
+/// row also their timestamps, which give its time and rank the values under different keys. The
+/// values of `other` may be pruned further.
 pub(in crate::replica) fn reads_same(one: &[Entry], other: &[Entry]) -> bool {
     let is_shown = |all: &[Entry], entry: &Entry| entry.kind == Kind::Value || is_first_counter(all, entry);
     let mut others = other.iter().filter(|entry| is_shown(other, entry));
     let are_equal = one.iter().filter(|entry| is_shown(one, entry)).all(|one| {
         others.next().is_some_and(|other| {
             (&one.key, one.kind, one.expires) == (&other.key, other.kind, other.expires)
-                && (one.kind == Kind::Counter || one.value == other.value)
+                && (one.kind == Kind::Counter || rows::includes(&one.value, &other.value))
                 && (one.hlc == other.hlc || !is_reserved(&one.key))
         })
     });

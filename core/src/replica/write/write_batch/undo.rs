@@ -4,8 +4,9 @@ use alloc::vec::Vec;
 
 use super::{
     CommandError,
-    draft::{Changes, Draft, Writer},
+    draft::{Changes, Draft, Writer, is_new},
     field_write::add_to_subtotal,
+    pruning,
     undo_record::{Difference, Differences},
 };
 use crate::{
@@ -32,10 +33,18 @@ pub(super) fn apply(
     let Undo {
         changes, reset_fields, ..
     } = undo;
+    let is_changed = !changes.removes().is_empty();
     draft.apply(changes);
+    if is_changed {
+        let dead = || differences.values().flat_map(|difference| &difference.dead);
+        dead().for_each(|dead| pruning::refill(draft, row, dead, writer.may_prune));
+        dead().for_each(|dead| pruning::lend(draft, row, dead, differences, writer.may_prune));
+    }
     if !reset_fields.is_empty() {
         draft.apply(keep_later_properties(draft, row, &reset_fields, differences));
     }
+    // If a sweep did that later, the redo would take the marker for a change.
+    pruning::hash_markers(draft, row, |entry| writer.may_prune && is_new(entry));
     Ok(())
 }
 
@@ -218,7 +227,13 @@ impl Undo<'_, '_> {
             Place::Field(name, part) if part.is_of_items() => latest(&self.row.field(name), true),
             _ => None,
         };
-        of_whole.max(latest(&self.row.register_of(key), false))
+        let of_removal = match self.row.place(key) {
+            Place::Field(name, part @ (Part::Text(_) | Part::Number(_))) => part
+                .item()
+                .and_then(|(_, element)| latest(&self.row.removal(name, &element), false)),
+            _ => None,
+        };
+        of_whole.max(of_removal).max(latest(&self.row.register_of(key), false))
     }
 
     fn was_set_since(&self, register: &str) -> bool {

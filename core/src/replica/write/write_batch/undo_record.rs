@@ -6,10 +6,11 @@
 //! ```text
 //! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], length, value or hash
 //! flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
-//!          4 an expiry follows, 8 the value follows instead of its hash
+//!          4 an expiry follows, 8 the value follows instead of its hash;
+//!          16 the value has only the embedded values that the batch has replaced
 //! ```
 
-use alloc::vec::Vec;
+use alloc::{borrow::Cow, vec::Vec};
 
 use super::{
     CommandError, Outcome,
@@ -20,7 +21,7 @@ use crate::{
     id::ContentHash,
     limits::{EXPIRY_MAX, KEY_BYTES_MAX, UNDO_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::{OrderedMap, OrderedSet},
-    rows::{Part, Place, Register, RowKey},
+    rows::{self, Part, Place, Register, RowKey},
     store::Store,
     time::{Hlc, Timestamp},
     wire::bytes::{DecodeError, Reader, Writer as _},
@@ -32,6 +33,7 @@ const LATEST: u8 = 2;
 const KEPT: u8 = 3;
 const EXPIRES: u8 = 4;
 const VALUE: u8 = 8;
+const DEAD: u8 = 16;
 
 /// The effect of a batch on one register of a row. The entries have no dots, because an undo
 /// changes those. [`Entry::is_copy_of`] recognises them. Long values are hashes, unless they were
@@ -42,6 +44,8 @@ pub(super) struct Difference {
     pub(super) removed: Vec<Entry>,
     /// The entries that the batch has left in the register.
     pub(super) kept: Vec<Entry>,
+    /// The replaced values in its entries, which may have been pruned since.
+    pub(super) dead: Vec<Entry>,
     /// The latest entry after the batch; see [`Register::was_set_since`].
     pub(super) latest: Option<Entry>,
 }
@@ -58,12 +62,12 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Adds the difference of a draft, if it is that of a row.
-    pub(super) fn add(&mut self, draft: &Draft, store: &Store) {
+    /// Adds the difference of a draft, if it is that of a row. `dead` has its dead values.
+    pub(super) fn add(&mut self, draft: &Draft, dead: &[Entry], store: &Store) {
         let Some(row) = RowKey::of(&draft.unit) else { return };
         // An undo need not put back an expired entry.
         let removed = draft.removed.iter().filter(|entry| !store.is_expired(entry.expires));
-        let lengths = removed.clone().map(|entry| entry.value.len());
+        let lengths = removed.clone().chain(dead).map(|entry| entry.value.len());
         self.value_bytes = lengths.fold(self.value_bytes, usize::saturating_add);
         if self.value_bytes > UNDO_BYTES_MAX {
             return;
@@ -75,6 +79,9 @@ impl Recorder {
             self.write(entry, role);
             registers.extend([row.head().clone(), Key::from(&*row.register_of(&entry.key))]);
             registers.extend(row.field_of(&entry.key).map(|name| row.field(name)));
+        }
+        for entry in dead {
+            self.write(entry, DEAD);
         }
         if draft.siblings(row.head()).iter().any(is_new) {
             // The undo of an insert has to recognise the subtotals that a delete has left behind.
@@ -101,16 +108,20 @@ impl Recorder {
     }
 
     fn write(&mut self, entry: &Entry, role: u8) {
-        let is_needed = role == REMOVED || !entry.value.is_evictable();
-        let value = entry.value.loaded().filter(|_| is_needed);
+        let value = entry.value.loaded().and_then(|value| match role {
+            REMOVED | DEAD => Some(Cow::from(&**value)),
+            // Its hash would not tell its origin.
+            _ if rows::is_pruned(&entry.value) => Some(rows::emptied(value).into()),
+            _ => (!entry.value.is_evictable()).then(|| Cow::from(&**value)),
+        });
         let out = &mut self.record;
-        out.byte(role | entry.expires.map_or(0, |_| EXPIRES) | value.map_or(0, |_| VALUE));
+        out.byte(role | entry.expires.map_or(0, |_| EXPIRES) | value.as_ref().map_or(0, |_| VALUE));
         out.text(&entry.key);
         out.varint(entry.hlc.0);
         entry.expires.iter().for_each(|at| out.varint(at.0));
-        out.varint(entry.value.len() as u64);
+        out.varint(value.as_ref().map_or(entry.value.len(), |value| value.len()) as u64);
         match value {
-            Some(value) => out.put(value),
+            Some(value) => out.put(&value),
             None => out.put(&entry.value.content_id().hash.0),
         }
     }
@@ -129,6 +140,7 @@ pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, C
             REMOVED => difference.removed.push(entry),
             ADDED => difference.added.push(entry),
             KEPT => difference.kept.push(entry),
+            DEAD => difference.dead.push(entry),
             _ => difference.latest = Some(entry),
         }
     }
@@ -149,5 +161,5 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
         expires: expires.map(|at| Timestamp(at).min(EXPIRY_MAX)),
         ..unwritten_entry(key, value, hlc)
     };
-    Ok((flags & (ADDED | LATEST), entry))
+    Ok((flags & (ADDED | LATEST | DEAD), entry))
 }
