@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { Table } from '../ts/views/table.js';
 import { Views } from '../ts/views/views.js';
 import type { Cell } from '../ts/views/window.js';
-import { member, open } from './store.js';
+import { member, open, temporaryFolder } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {
   const store = await open();
@@ -127,4 +127,33 @@ it('ends the subscription of a listener whose first call throws', async () => {
     ...views.map(({ ready }) => ready),
   ]);
   expect(calls).toBe(views.length);
+});
+
+it.each([false, true])('shows no guess for a counter beyond the limit of a view, reverse: %s', async (reverse) => {
+  const store = await open({ storage: { directory: temporaryFolder() } });
+  await Promise.all(Array.from({ length: 100 }, (_, n) => store.increment(`n/${100 + n}`, 100)));
+  const list = store.view<number>({ prefix: 'n/', limit: 1, reverse });
+  await list.ready;
+  const [near, far] = reverse ? ['n/2', 'n/100'] : ['n/0', 'n/199'];
+  const done = [store.increment(far), store.increment(near)];
+  expect([...list.current]).toEqual([[near, 1]]);
+  const seen = new Set<number | undefined>();
+  store.view<number>(far).subscribe((count) => seen.add(count));
+  await Promise.all(done);
+  await store.view(far).ready;
+  expect([...seen]).toEqual([undefined, 101]);
+});
+
+it('knows `hasMore` when `loadMore` or a write resolves', async () => {
+  const rows = (await open()).collection<{ n: number }>('rows');
+  await rows.insertMany(Array.from({ length: 2_000 }, (_, n) => ({ id: String(1_000 + n), n })));
+  const grown = rows.view({ filter: ({ n }) => n < 66, limit: 50 });
+  await grown.ready;
+  await grown.loadMore(16);
+  expect([grown.current.length, grown.hasMore]).toEqual([66, false]);
+
+  const shrunk = rows.view({ filter: ({ n }) => n < 66, limit: 50 });
+  await shrunk.ready;
+  await Promise.all(shrunk.current.slice(0, 16).map(({ id }) => rows.delete(id)));
+  expect([shrunk.current.length, shrunk.hasMore]).toEqual([50, false]);
 });

@@ -331,7 +331,8 @@ export class RowWrites {
       size: edits.reduce((sum, { name, bytes }) => sum + 2 * id.length + name.length + bytes.length, 0),
       apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, this.#environment.now())(cell),
       write: (show, time, receipt): WriteOperation => {
-        const shown = show && this.#table.shown(id);
+        const known = show && this.#table.shown(id);
+        const shown = known === 'unknown' ? undefined : known;
         const { changes, results } = this.#plan(
           id,
           edits,

@@ -66,6 +66,11 @@ export class RowFormat {
     return this.definition.validator !== undefined || this.#store.status?.current.outdated === true;
   }
 
+  /** Whether a row has been left out. One that a view lacks may then exist. */
+  get hasLeftOut(): boolean {
+    return this.#reportedIds.size > 0;
+  }
+
   /** Sets `status.outdated` if a newer version has written a row. */
   noticeVersion(cell: RowCell): void {
     if (this.#unknownRecords(cell).length > 0) this.#store.status?.markOutdated();

@@ -100,6 +100,8 @@ export class QueryPlan {
   /** Whether rows are read in the order of a field, so that a change can move them. */
   readonly usesIndexOrder: boolean;
   readonly #after: string | undefined;
+  /** Whether it has no condition, so that only its limit leaves rows out. */
+  readonly selectsAll: boolean;
   readonly limit: number;
   readonly filter: ((row: never) => unknown) | undefined;
   /** The same for queries with the same rows, apart from their filters. */
@@ -117,6 +119,7 @@ export class QueryPlan {
     for (const [name, given] of checkObject(method, 'where', where).sort(([a], [b]) => compareBytes(a, b))) {
       this.#residual.set(name, parseCondition(method, name, given));
     }
+    this.selectsAll = this.#residual.size === 0 && !this.filter && after === undefined;
     const order = parseOrder(method, orderBy);
     for (const name of [...this.#residual.keys(), ...order.map(({ name }) => name)])
       columnOf(method, definition, { ...BY_ID, name });

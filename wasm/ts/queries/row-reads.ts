@@ -148,6 +148,7 @@ export class RowReads {
       ...this.#selection((size, after) => query.request('rows', size, after)),
       limit: query.limit,
       positionOf: (cell) => query.positionOf(cell),
+      covers: (_, end) => end === undefined && query.selectsAll && !this.#format.hasLeftOut,
       compare: query.compare,
       holdsAll: query.collation !== undefined || (hasTotal && query.isFiltered),
       filter: query.filter,
@@ -170,6 +171,7 @@ export class RowReads {
       id,
       limit: 1,
       positionOf: (cell) => (cell.id === id ? id : undefined),
+      covers: () => !this.#format.hasLeftOut,
       compare: compareBytes,
       itemOf: (cell) => this.#format.rowOf(cell),
     };

@@ -11,7 +11,7 @@ import { compareKeys } from './key-order.js';
 import { type CellType, Table } from './table.js';
 import type { ListView, View } from './view.js';
 import type { Show, Views } from './views.js';
-import type { Placed, Selection, Window } from './window.js';
+import type { Placed, Selection } from './window.js';
 
 /** Which entries a view has. */
 export interface KeyQuery {
@@ -52,8 +52,6 @@ const keyCells = (files: FileSource): CellType<KeyCell> => ({
   },
   reuse: (before, after) => (areEqualBytes(before.bytes, after.bytes) ? before : after),
 });
-
-type WindowTest = (window: Window<KeyCell>) => boolean;
 
 const valueIn = ({ item }: Placed) => (item as KeyCell).value;
 const toEntry = (placed: Placed): [string, unknown] => [placed.slot.id, valueIn(placed)];
@@ -116,22 +114,19 @@ export class KeyViews {
     }
   }
 
-  #coversKey(key: string, test?: WindowTest): boolean {
-    return this.#table.someWindow(key, (window) => key.startsWith(window.selection.prefix) && (!test || test(window)));
+  #coversKey(key: string): boolean {
+    return this.#table.someWindow(key, (window) => key.startsWith(window.selection.prefix));
   }
 
   /** @param value `null` is a deletion, a number an addition to a counter */
   #showKey(key: string, value: Uint8Array | number | null, show: Show): void {
     let bytes = value;
     if (typeof bytes === 'number') {
-      const sum = (this.#table.shown(key)?.value as number | undefined) ?? 0;
-      // The sum is not known yet, or the key holds another value and the write will fail.
-      if (
-        !this.#coversKey(key, ({ isLoaded }) => isLoaded) ||
-        !Number.isSafeInteger(sum) ||
-        !Number.isSafeInteger(sum + bytes)
-      )
-        return;
+      const shown = this.#table.shown(key);
+      if (shown === 'unknown') return;
+      const sum = shown ? (shown.value as number) : 0;
+      // The key holds another value, so the write will fail.
+      if (!Number.isSafeInteger(sum) || !Number.isSafeInteger(sum + bytes)) return;
       bytes = toBytes(sum + bytes);
     }
     const cell = bytes ? new KeyCell(key, bytes, this.#files) : undefined;
@@ -140,11 +135,14 @@ export class KeyViews {
 
   #selection(range: { prefix: string; lte?: string }, reverse: boolean, limit: number): Selection<KeyCell> {
     const { prefix, lte } = range;
+    const selects = (key: string) => key.startsWith(prefix) && (lte === undefined || key === lte);
+    const compare: typeof compareKeys = reverse ? (a, b) => compareKeys(b, a) : compareKeys;
     return {
       prefix,
       limit,
-      positionOf: ({ id }) => (id.startsWith(prefix) && (lte === undefined || id === lte) ? id : undefined),
-      compare: reverse ? (a, b) => compareKeys(b, a) : compareKeys,
+      positionOf: ({ id }) => (selects(id) ? id : undefined),
+      covers: (key, end) => selects(key) && (end === undefined || compare(key, end) <= 0),
+      compare,
       itemOf: (cell) => cell,
       read: async (after, count, isFirstPage) => {
         // One more, because a page that ends at its limit does not tell whether there are more.

@@ -78,14 +78,19 @@ export class Table<C extends Cell> {
     return !this.hasWindows && this.#patched.size === 0;
   }
 
-  /** Returns a cell as views show it. `undefined` if there is none, or no view holds it. */
-  shown(id: string): C | undefined {
-    return this.#slots.get(id)?.shown;
+  /**
+   * Returns a cell as views show it, `undefined` if there is none, or `'unknown'` if no view can
+   * tell. A write whose result depends on an unknown cell must not be shown before its reply.
+   */
+  shown(id: string): C | undefined | 'unknown' {
+    const slot = this.#slots.get(id);
+    return slot?.shown || slot?.stored || this.someWindow(id, (window) => window.covers(id)) ? slot?.shown : 'unknown';
   }
 
-  /** As `shown`, but only if a subscriber has the cell in its result. */
+  /** Returns a cell as views show it, but only if a subscriber has it in its result. */
   seen(id: string): C | undefined {
-    return this.someWindow(id, (window) => window.isSubscribed && window.shows(id)) ? this.shown(id) : undefined;
+    const isSeen = this.someWindow(id, (window) => window.isSubscribed && window.shows(id));
+    return isSeen ? this.#slots.get(id)?.shown : undefined;
   }
 
   /** Returns the ids of the shown cells that `clear` deletes. */
@@ -205,10 +210,11 @@ export class Table<C extends Cell> {
   }
 
   /**
-   * Returns whether the windows are full, and their totals include the changes up to a revision.
+   * Returns whether the windows are full and know `hasMore`, and their totals include the changes
+   * up to a revision.
    */
   isSettled(revision: number): boolean {
-    for (const [window, { kind }] of this.#loads) if (kind === 'refill' && window.isShort(0)) return false;
+    for (const [window, { kind }] of this.#loads) if (kind === 'refill' && window.isShort(1)) return false;
     const countedAt = Math.min(revision, this.#changedAt);
     return [...this.#counting].every((window) => (window.counted?.revision ?? -1) >= countedAt);
   }

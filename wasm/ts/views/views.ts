@@ -190,8 +190,9 @@ export class Views implements TableHost {
         await window.loaded;
         await this.settled();
         const failure = this.#endedBy ?? window.failure;
-        if (failure && window.isShort(0)) throw failure;
-      } while (!window.isLoaded || window.isShort(0));
+        // Only an item beyond the limit, or the end of the selection, decides `hasMore`.
+        if (failure && window.isShort(1)) throw failure;
+      } while (!window.isLoaded || window.isShort(1));
     };
   }
 

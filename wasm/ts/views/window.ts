@@ -49,6 +49,8 @@ export interface Selection<C> {
   readonly filter?: unknown;
   /** Returns the position of a cell, or `undefined` if it is not selected. */
   positionOf(cell: C): string | undefined;
+  /** Returns whether a window up to `end` has the cell with this id, whatever its content. */
+  covers(id: string, end: string | undefined): boolean;
   /** Returns a negative number if position `a` is shown before `b`, and 0 if they are equal. */
   compare(a: string, b: string): number;
   /**
@@ -119,6 +121,11 @@ export class Window<C> {
     const entry = this.#byId.get(id);
     const firstSpare = this.#entries[this.limit];
     return entry !== undefined && (!firstSpare || this.selection.compare(entry.position, firstSpare.position) < 0);
+  }
+
+  /** Returns whether the window would have this id if it existed. */
+  covers(id: string): boolean {
+    return this.isLoaded && this.selection.covers(id, this.end);
   }
 
   get size(): number {
