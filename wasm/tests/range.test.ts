@@ -129,6 +129,47 @@ it('visits overwritten keys, but not deleted ones', async () => {
   }
 });
 
+it.each<[string, (store: GossipStore) => Promise<unknown>]>([
+  ['`update`', (store) => store.update('b', () => undefined)],
+  ['an `update` that is not awaited', async (store) => void store.update('b', () => undefined)],
+  ['a batch that is not awaited', async (store) => void store.deleteMany(['b'])],
+  ['a transaction that is not awaited', async (store) => void store.transaction((tx) => tx.delete('b'))],
+  ['a delete with a context', async (store) => store.delete('b', { context: (await store.getSiblings('b')).context })],
+  [
+    'a transaction that updates a row by a function',
+    (store) =>
+      store.transaction((tx) => {
+        void tx.collection('rows').update('r', () => ({ n: 1 }));
+        tx.delete('b');
+      }),
+  ],
+])('visits no key that %s has deleted', async (_, remove) => {
+  for (const reverse of [false, true]) {
+    const store = await open();
+    await store.collection('rows').insert({ id: 'r' });
+    await store.setMany(['a', 'b', 'c'].map((key) => [key, 0]));
+    const seen: string[] = [];
+    for await (const key of store.keys({ reverse })) if (seen.push(key) === 1) await remove(store);
+    expect(seen.sort()).toEqual(['a', 'c']);
+  }
+});
+
+it('visits no key that a restore has deleted, and the value that a delete has left', async () => {
+  const store = await open();
+  await store.setMany(['a', 'c'].map((key) => [key, 0]));
+  const backup = await store.export();
+  await store.set('b', 0);
+  const seen: unknown[] = [];
+  for await (const entry of store.entries()) {
+    if (seen.push(entry) > 1) continue;
+    await store.restore(backup);
+    const { context } = await store.getSiblings('c');
+    await store.set('c', 1);
+    await store.delete('c', { context });
+  }
+  expect(seen.flat()).toEqual(['a', 0, 'c', 1]);
+});
+
 it('ends an iteration over conflicts although the loop creates more of them', async () => {
   const store = await open();
   for (const key of numbered(300)) await conflict(store, key, 1, 2);

@@ -4,7 +4,8 @@
  */
 import type { GossipStore, Transaction } from '@gossipstore/core';
 import { expect, it } from 'vitest';
-import { collect, conflict, failure, open } from './store.js';
+import { skipTime } from './cards.js';
+import { collect, conflict, failure, meet, member, open } from './store.js';
 
 it('writes everything at once and resolves with the result of the callback', async () => {
   const store = await open();
@@ -286,4 +287,24 @@ it('keeps a write through the store after an `await`, although the callback thro
   });
   await expect(failed).rejects.toThrow('cancelled');
   expect(await store.getMany(['inside', 'outside'])).toEqual([undefined, 1]);
+});
+
+it.each<[string, (tx: Transaction, context: Uint8Array) => void, unknown[]]>([
+  ['nothing', () => {}, ['last', 'loser']],
+  ['a delete', (tx) => tx.delete('k'), ['last']],
+  ['a delete and a set', (tx) => [tx.delete('k'), tx.set('k', 'first')], ['last']],
+  ['a delete with a context', (tx, context) => tx.delete('k', { context }), ['last']],
+  ['a set with a context', (tx, context) => tx.set('k', 'first', { context }), ['last']],
+])('removes the values that single calls would, if a set follows %s', async (_, first, expected) => {
+  const [ada, ben] = [await member(), await member()];
+  await ben.set('k', 'loser');
+  await skipTime();
+  await ada.set('k', 'winner');
+  await meet(ada, ben);
+  const { context } = await ada.getSiblings('k');
+  await ada.transaction((tx) => {
+    first(tx, context);
+    tx.set('k', 'last');
+  });
+  expect((await ada.getSiblings('k')).values.map(({ value }) => value)).toEqual(expected);
 });

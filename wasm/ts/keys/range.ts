@@ -48,11 +48,18 @@ export function checkRange(method: string, options: Range | undefined): CheckedR
   return { scan, signal: checkSignal(method, range.signal) };
 }
 
+/** The page that a loop is at. */
+interface OpenPage {
+  /** Its keys. `undefined` while the page is on its way. */
+  keys?: Set<string>;
+  /** The keys that this tab may have deleted since it has asked for the page. */
+  stale: Set<string> | 'all';
+}
+
 /** Reads ranges page by page, for all loops of a store. */
 export class RangeReader {
   readonly #fetchPage: (request: { call: 'scan' } & ScanRequest) => Promise<Page>;
-  /** For each loop, the keys that it has fetched but not returned yet. */
-  readonly #prefetched = new Set<Set<string>>();
+  readonly #pages = new Set<OpenPage>();
 
   /** @param fetchPage fetches one page */
   constructor(fetchPage: (request: { call: 'scan' } & ScanRequest) => Promise<Page>) {
@@ -77,40 +84,41 @@ export class RangeReader {
     let rest = scan;
     while (rest.limit !== 0) {
       signal?.throwIfAborted();
-      const page = await fetchPage({ call: 'scan', ...rest, ...options });
-      const remaining = new Set(page.keys);
-      // `bulk` is for `toArray`, which comes before this tab's later writes. It must still return
-      // the keys that those delete, so `skip` does not apply to it.
-      if (!options.bulk) this.#prefetched.add(remaining);
+      const open: OpenPage = { stale: new Set() };
+      // `bulk` is for `toArray`, which comes before this tab's later writes.
+      if (!options.bulk) this.#pages.add(open);
       try {
+        const page = await fetchPage({ call: 'scan', ...rest, ...options });
+        if (page.startMoment) rest = { ...rest, startMoment: page.startMoment };
+        open.keys = new Set(page.keys);
         for (const [i, key] of page.keys.entries()) {
           signal?.throwIfAborted();
-          if (remaining.has(key)) yield toItem(key, page.values[i]);
+          const isStale = open.stale === 'all' || open.stale.has(key);
+          const fresh = isStale && (await fetchPage({ call: 'scan', ...rest, ...options, gte: key, lte: key }));
+          if (!fresh) yield toItem(key, page.values[i]);
+          else if (fresh.keys.length > 0) yield toItem(key, fresh.values[0]);
         }
+        if (page.next === undefined) return;
+        const limit = rest.limit === undefined ? {} : { limit: rest.limit - page.keys.length };
+        rest = { ...rest, [cursorBound]: page.next, ...limit };
       } finally {
-        this.#prefetched.delete(remaining);
+        this.#pages.delete(open);
       }
-      if (page.next === undefined) return;
-      const limit = rest.limit === undefined ? {} : { limit: rest.limit - page.keys.length };
-      rest = {
-        ...rest,
-        [cursorBound]: page.next,
-        ...limit,
-        ...(page.startMoment && { startMoment: page.startMoment }),
-      };
     }
   }
 
+  get hasLoops(): boolean {
+    return this.#pages.size > 0;
+  }
+
   /**
-   * Lets the loops skip keys that this tab has deleted.
-   * @param keys the deleted keys; `undefined`: all
+   * Has the loops read keys again before they return them, because a call may delete these.
+   * @param keys default: all
    */
-  skip(keys: Iterable<string> | undefined): void {
-    if (this.#prefetched.size === 0) return;
-    const deleted = keys && [...keys];
-    for (const remaining of this.#prefetched) {
-      if (deleted) for (const key of deleted) remaining.delete(key);
-      else remaining.clear();
+  invalidate(keys?: readonly string[]): void {
+    for (const page of this.#pages) {
+      if (!keys) page.stale = 'all';
+      else if (page.stale !== 'all') for (const key of keys) if (page.keys?.has(key) ?? true) page.stale.add(key);
     }
   }
 }

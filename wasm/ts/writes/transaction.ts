@@ -67,7 +67,8 @@ export class Transaction<S extends Schema = Schema> {
    */
   readonly givenRows: unknown[] = [];
   readonly #collection: TransactionStore['collection'];
-  readonly #writes = new Map<string, Put>();
+  /** For each key, its writes that still have an effect. */
+  readonly #writes = new Map<string, Put[]>();
   readonly #readSet = new Map<string, Context>();
   readonly #rowWrites: Write[] = [];
   readonly #expectedRows: [collection: string, id: string, version: string][] = [];
@@ -210,7 +211,7 @@ export class Transaction<S extends Schema = Schema> {
    */
   end(shouldCommit: boolean): Commit | undefined {
     this.#hasEnded = true;
-    const writes = shouldCommit ? [...this.#writes.values(), ...this.#rowWrites] : [];
+    const writes = shouldCommit ? [...this.#writes.values(), this.#rowWrites].flat() : [];
     if (this.#readSet.size + this.#expectedRows.length === 0) return writes.length > 0 ? { writes } : undefined;
     return { writes, reads: { expectedKeys: [...this.#readSet], expectedRows: this.#expectedRows } };
   }
@@ -222,12 +223,16 @@ export class Transaction<S extends Schema = Schema> {
 
   #write(key: string, write: Put): void {
     this.#check(key);
-    this.#writes.set(key, write);
+    const [, value, context] = write.put;
+    // A `set` leaves losing values, so an earlier delete or context still has to remove those.
+    const removesLosers = ({ put }: Put) => !put[1] || (put[2] && !context);
+    const earlier = value || context ? this.#writes.get(key)?.filter(removesLosers) : undefined;
+    this.#writes.set(key, earlier ? [...earlier, write] : [write]);
   }
 
   #bufferedWrite(key: string): Put | undefined {
     this.#check(key);
-    return this.#writes.get(key);
+    return this.#writes.get(key)?.at(-1);
   }
 
   async #readSiblings(key: string): Promise<EncodedSiblings> {

@@ -9,8 +9,9 @@ import type { Files } from '../files/files.js';
 import type { WriteOperation, WriteRequest } from '../gossipstore.js';
 import { rethrow, toError } from '../hosts/requests/failure.js';
 import type { Reply, RequestOf, WriteReply } from '../hosts/requests/host.js';
-import type { KeyOperation } from '../hosts/requests/operation.js';
+import { isDelete, type KeyOperation, targetsOf } from '../hosts/requests/operation.js';
 import type { StatusTracker } from '../hosts/requests/status-tracker.js';
+import type { RangeReader } from '../keys/range.js';
 import { untilCopied } from '../rows/copies.js';
 import type { KeyViews } from '../views/key-views.js';
 import type { Show, Views } from '../views/views.js';
@@ -61,6 +62,7 @@ interface WriterStore {
   readonly files: Files;
   readonly views: Views;
   readonly keyViews: KeyViews;
+  readonly ranges: RangeReader;
   readonly status: StatusTracker;
   readonly editors: Editors;
   readonly environment: Environment;
@@ -129,8 +131,9 @@ export class Writer {
 
   /** Deletes every key and row, after the pending copies of rows have been made. */
   clear(): Promise<void> {
-    const { scheduler, views, files, editors } = this.#store;
+    const { scheduler, views, files, editors, ranges } = this.#store;
     editors.supersedeAll();
+    ranges.invalidate();
     const request = { call: 'clear' } as const;
     const copied = untilCopied('the store was not cleared', files.replica);
     const prepare = copied && ((earlier: Promise<unknown>) => copied.finally(() => earlier).then(() => request));
@@ -176,10 +179,11 @@ export class Writer {
   }
 
   #toRequest(writes: readonly Write[], mode: Mode, time: number, receipt: Receipt, show?: Show): RequestOf<'write'> {
-    const { keyViews } = this.#store;
+    const { keyViews, ranges } = this.#store;
     const operations = writes.map((write) => {
       if (typeof write === 'function') return write(show, time, receipt);
       if (show) keyViews.show(write, show);
+      if (ranges.hasLoops && isDelete(write)) ranges.invalidate(targetsOf(write));
       return write;
     });
     const isUndoable = mode.mayBeUndone && writes.some((write) => typeof write === 'function');

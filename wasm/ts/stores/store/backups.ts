@@ -51,6 +51,7 @@ export async function importBackup(
   const blob = checkFile('import', backup);
   const checked = checkRead('import', options);
   const apply = async (snapshot: Uint8Array) => views.expect(await scheduler.callNow({ call: 'import', snapshot }));
+  internals.ranges.invalidate();
   await pending.add(scheduler.exclusive(async () => applyBackup(await readBackup(blob), files, checked, apply)));
   await untilShown(internals);
 }
@@ -80,6 +81,7 @@ export async function restoreBackup(
     return applyBackup(await readBackup(blob), files, rest, apply);
   };
   pending.flush();
+  internals.ranges.invalidate();
   const restored = await pending.add(scheduler.exclusive(restore));
   await untilShown(internals);
   return restored;

@@ -28,7 +28,7 @@ import { Views } from '../../views/views.js';
 import { Editors } from '../../writes/editors.js';
 import { Transactions } from '../../writes/transactions.js';
 import { Updates } from '../../writes/updates.js';
-import { type Access, type Commit, Writer } from '../../writes/writer.js';
+import { type Access, Writer } from '../../writes/writer.js';
 import type { Members } from '../membership/members.js';
 import { Metadata } from '../membership/metadata.js';
 import type { AcquiredStore } from '../openings/open-stores.js';
@@ -84,12 +84,6 @@ export function assemble(
 
   const writer = new Writer(base);
   const updates = new Updates({ ...base, writer });
-  const commit = async (commit: Commit) => {
-    await writer.commit(commit);
-    ranges.skip(
-      commit.writes.flatMap((write) => ('put' in write && !write.put[1] && !write.put[2] ? [write.put[0]] : [])),
-    );
-  };
   const exclusive = (done: Promise<void>) =>
     new Promise<Access>((resolve) => {
       const hold = () => {
@@ -98,7 +92,8 @@ export function assemble(
       };
       void pending.add(scheduler.exclusive(hold));
     });
-  const transactions = new Transactions(base, { read: (request) => scheduler.call(request), commit }, exclusive);
+  const access: Access = { read: (request) => scheduler.call(request), commit: (commit) => writer.commit(commit) };
+  const transactions = new Transactions(base, access, exclusive);
   const documents = new Documents({
     ...base,
     writer,

@@ -113,12 +113,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   async delete(key: Key<S>, options?: WriteOptions): Promise<void> {
     this.internals.transactions.checkOutside('delete');
     this.#checkKey(key);
-    const deleted = this.internals.writer.write(
-      put(key, undefined, options && { context: checkContext('delete', options) }),
-    );
-    // A delete with a context may leave a newer value.
-    if (!options?.context) this.internals.ranges.skip([key]);
-    await deleted;
+    await this.internals.writer.write(put(key, undefined, options && { context: checkContext('delete', options) }));
   }
 
   /**
@@ -150,7 +145,6 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
     this.internals.transactions.checkOutside('clear');
     checkComplete('clear', this.internals.status.current, 'await `synced()` first');
     this.internals.pending.flush();
-    this.internals.ranges.skip(undefined);
     await this.internals.writer.clear();
   }
 
@@ -177,13 +171,10 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   async deleteMany(keys: Iterable<Key<S>>, options?: BatchOptions): Promise<void> {
     this.internals.transactions.checkOutside('deleteMany');
     checkIterable('deleteMany', 'keys', keys);
-    const deleted: string[] = [];
     await this.#writeMany(keys, checkBatch('deleteMany', options), (key, _, values) => {
       values.delete();
-      deleted.push(this.#checkKey(key));
-      return key;
+      return this.#checkKey(key);
     });
-    this.internals.ranges.skip(deleted);
   }
 
   /** Returns the values of these keys, in the same order, all read at one moment. */
@@ -244,6 +235,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
     const ttl = checkTtl('update', checkOptions('update', options, ['ttl']).ttl);
     checkFunction('update', 'change', change);
     this.#checkKey(key);
+    this.internals.ranges.invalidate([key]);
     const apply = async (tx: Transaction) => {
       const value = change(await tx.get<T>(key));
       if (value === undefined) tx.delete(key);
