@@ -62,7 +62,7 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'store.beginRestore().then((began) => $1began))',
     /a write during a restore/,
   ],
-  ['a call overtakes the file of its row', /overlap\(held\.scope, \w+\)/, 'false', /differs/],
+  ['a call overtakes the file of its row', /this\.#held\.before\(\w+\)/, 'void 0', /differs/],
   [
     'a long batch drops the items that it encodes later',
     /rest\.push\(snapshot\(item\)\)/,

@@ -2,10 +2,12 @@
  * The outbox: the calls of a tab on their way to the leader. They are sent in order. Those that may
  * be sent twice have a request id. A new leader gets all unanswered calls again.
  */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Failure } from '../ts/basics/errors.js';
 import { scopeOf } from '../ts/hosts/requests/host.js';
 import { rowRequest } from '../ts/hosts/requests/row-request.js';
+import type { ForwardedRequest } from '../ts/hosts/tabs/messages.js';
 import { Outbox, type OutgoingCall } from '../ts/hosts/tabs/outbox.js';
 import { write } from './requests.js';
 
@@ -57,20 +59,29 @@ describe('calls', () => {
     expect(sent.map(summarize)).toEqual(['b 2', 'c', 'd 3']);
   });
 
-  it('that write a key wait for an earlier read of it, which the next leader may have to repeat', () => {
+  const row = { call: 'query', ...rowRequest('cards', 'a') } as const;
+  const deletion = { ...write('a'), operations: [{ delete: ['cards', 'a', undefined] }] } satisfies ForwardedRequest;
+
+  it.each<[string, ForwardedRequest, ForwardedRequest]>([
+    ['a key', read('a'), write('a')],
+    ['a range', { call: 'scan', prefix: 'a', reverse: false, limit: 9, values: true }, write('a')],
+    ['a row', row, deletion],
+  ])('wait for an earlier read of %s that they write, which the next leader may repeat', async (_, read, change) => {
     const { outbox, sent, route } = routedOutbox();
-    for (const request of [read('a'), write('b'), write('a')]) void outbox.call(request);
+    for (const request of [read, write('b'), change]) void outbox.call(request);
     outbox.requeue(lost);
     route();
-    expect(sent.map(summarize)).toEqual(['a', 'b 1', 'a', 'b 1']);
-    outbox.resolve(sent[0]?.id ?? 0, false);
-    expect(sent.slice(4).map(summarize)).toEqual(['a 2']);
+    await setImmediate();
+    expect(sent.map(({ id }) => id)).toEqual([1, 2, 1, 2]);
+    outbox.resolve(1, false);
+    await setImmediate();
+    expect(sent.map(({ id }) => id)).toEqual([1, 2, 1, 2, 3]);
   });
 
   it('that write a row do not wait for a view of it, which may wait for a peer', () => {
     const { outbox, sent } = routedOutbox();
-    void outbox.call({ call: 'query', ...rowRequest('cards', 'a') });
-    void outbox.call({ ...write('a'), operations: [{ delete: ['cards', 'a', undefined] }] });
+    void outbox.call({ ...row, isFirstPage: true });
+    void outbox.call(deletion);
     expect(sent).toHaveLength(2);
   });
 

@@ -17,15 +17,15 @@ import { Barrier } from '../basics/platform/barrier.js';
 import { CLOSED, rethrow } from '../hosts/requests/failure.js';
 import {
   isNotice,
-  isSlow,
   type Reply,
   type Request,
   type RequestOf,
+  ruleOf,
   type StoreHost,
   scopeOf,
   type WriteReply,
 } from '../hosts/requests/host.js';
-import { overlap, type Scope } from '../hosts/requests/scope.js';
+import { ScopeQueue } from '../hosts/requests/scope-queue.js';
 import { packed, WriteGroup } from './write-group.js';
 
 /** The state that the schedulers of all openings of a store share, to keep their calls in order. */
@@ -51,7 +51,7 @@ export class Scheduler {
   /** The reads in progress that take several steps. Later writes wait for them. */
   readonly #reads = new Set<Promise<unknown>>();
   /** The requests that are being prepared, and those that wait for them. */
-  readonly #held = new Set<{ readonly scope: Scope; readonly sent: Promise<void> }>();
+  readonly #held = new ScopeQueue();
   readonly #unanswered = new Set<Promise<unknown>>();
   /** Aborts at `close`. That ends the slow requests, also while other openings go on. */
   readonly #closed = new AbortController();
@@ -146,23 +146,18 @@ export class Scheduler {
   send<R extends Request>(request: R, prepare?: Prepare<R>): Promise<Reply<R>> {
     if (!prepare && this.#held.size === 0) return this.#forward(request);
     const scope = scopeOf(request);
-    const earlier = [...this.#held].filter((held) => overlap(held.scope, scope)).map(({ sent }) => sent);
-    if (!prepare && earlier.length === 0) return this.#forward(request);
-    const allSent = Promise.all(earlier);
-    // `status` waits for earlier requests, but is held with an empty scope, so that later requests
-    // need not wait for it. It does no harm if its reply already counts later writes.
-    return this.#hold(request.call === 'status' ? [] : scope, prepare?.(allSent) ?? allSent.then(() => request));
+    const earlier = this.#held.before(scope);
+    if (!prepare && !earlier) return this.#forward(request);
+    const allSent = earlier ?? Promise.resolve();
+    const prepared = prepare?.(allSent) ?? allSent.then(() => request);
+    return this.#forwardHeld(prepared, this.#held.add(ruleOf(request).mayBeOvertaken ? [] : scope));
   }
 
-  async #hold<R extends Request>(scope: Scope, prepared: Promise<R>): Promise<Reply<R>> {
-    let onSent = () => {};
-    const held = { scope, sent: new Promise<void>((resolve) => (onSent = resolve)) };
-    this.#held.add(held);
+  async #forwardHeld<R extends Request>(prepared: Promise<R>, release: () => void): Promise<Reply<R>> {
     try {
       return this.#forward(await prepared);
     } finally {
-      this.#held.delete(held);
-      onSent();
+      release();
     }
   }
 
@@ -176,7 +171,7 @@ export class Scheduler {
       return this.#close(this.#unanswered);
     }
     const reply = request.call === 'write' ? this.#forwardWrite(request) : flush(this.#destination).call(request);
-    if (isSlow(request)) return unlessAborted(reply, this.#closed.signal);
+    if (ruleOf(request).isSlow) return unlessAborted(reply, this.#closed.signal);
     if (this.#unanswered.has(reply)) return reply;
     this.#unanswered.add(reply);
     const onSettled = () => this.#unanswered.delete(reply);

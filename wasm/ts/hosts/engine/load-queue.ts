@@ -1,13 +1,7 @@
 /** The calls that wait until a store is loaded. */
-import { kindOf, mayWrite, type Request, scopeOf } from '../requests/host.js';
-import { overlap, type Scope } from '../requests/scope.js';
+import { kindOf, mayWrite, type Request, ruleOf, scopeOf } from '../requests/host.js';
+import { ScopeQueue } from '../requests/scope-queue.js';
 import type { Preview } from './preview.js';
-
-/**
- * The highest number of keys that are read one by one while the store is still loading. For more
- * keys, waiting until everything is loaded is as fast.
- */
-const KEYS_WHILE_LOADING_MAX = 16;
 
 /** With more waiting writes, comparing each read with them would take longer than the load. */
 const OVERTAKEN_WRITES_MAX = 100;
@@ -16,19 +10,17 @@ export class LoadQueue {
   /** Steps that run after a successful load, before the calls. */
   readonly hooks: (() => void)[] = [];
   readonly #calls: (() => void)[] = [];
-  /** The scopes of those that may write. A read must not overtake one that concerns it. */
-  readonly #writes: Scope[] = [];
+  /** Those that may write. A read must not overtake one that concerns it. */
+  readonly #writes = new ScopeQueue();
 
   /** Executes a request now if that is possible, answers it from the preview, or queues it. */
   call(request: Request, preview: Preview | undefined, execute: () => Promise<unknown>): Promise<unknown> {
-    if (request.call === 'watch') return execute();
-    if (kindOf(request) === 'read' && this.#mayOvertake(request)) {
-      if (request.call === 'has' || (request.call === 'get' && request.keys.length <= KEYS_WHILE_LOADING_MAX))
-        return execute();
+    if (this.#mayOvertake(request)) {
+      if (ruleOf(request).needsNoLoad?.(request)) return execute();
       const page = (request.call === 'scan' || request.call === 'query') && preview?.find(request);
       if (page) return Promise.resolve(page);
     }
-    if (mayWrite(request)) this.#writes.push(scopeOf(request));
+    if (mayWrite(request)) this.#writes.add(scopeOf(request));
     return new Promise((resolve) => this.#calls.push(() => resolve(execute())));
   }
 
@@ -41,8 +33,8 @@ export class LoadQueue {
     for (const execute of this.#calls) execute();
   }
 
-  #mayOvertake(read: Request): boolean {
-    const scope = scopeOf(read);
-    return this.#writes.length <= OVERTAKEN_WRITES_MAX && !this.#writes.some((write) => overlap(write, scope));
+  #mayOvertake(request: Request): boolean {
+    if (kindOf(request) !== 'read') return true;
+    return this.#writes.size <= OVERTAKEN_WRITES_MAX && !this.#writes.before(scopeOf(request));
   }
 }

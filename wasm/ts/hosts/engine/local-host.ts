@@ -17,16 +17,20 @@ import {
   type HostEvent,
   isNotice,
   kindOf,
+  mayWrite,
   type Reply,
   type Request,
   type RequestId,
   type RequestOf,
+  ruleOf,
   type StoreHost,
+  scopeOf,
   type WriteReply,
 } from '../requests/host.js';
 import { offlineStatus } from '../requests/offline-status.js';
 import { isDelete, sizeOf } from '../requests/operation.js';
 import { TRACE } from '../requests/prefixes.js';
+import { ScopeQueue } from '../requests/scope-queue.js';
 import { StoreState } from '../requests/store-state.js';
 import { ChunkReads } from './chunk-reads.js';
 import { DurabilityGate } from './durability-gate.js';
@@ -37,7 +41,6 @@ import { PendingReplies } from './pending-replies.js';
 import { Preview } from './preview.js';
 import { mustBeDurable, type ReadRequest, read } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
-import { SlowReads } from './slow-reads.js';
 import { StatusReporter } from './status-reporter.js';
 import type { StoredSettings } from './stored-settings.js';
 import { UnfinishedFiles } from './unfinished-files.js';
@@ -73,7 +76,8 @@ export class LocalHost implements StoreHost {
   readonly #replies = new PendingReplies();
   /** Holds calls back behind one that waits for values, or for earlier reads or writes. */
   readonly #barrier = new Barrier();
-  readonly #slowReads = new SlowReads();
+  /** The reads that wait for values from the storage or a peer. */
+  readonly #slowReads = new ScopeQueue();
   readonly #chunkReads = new ChunkReads();
   readonly #gate = new DurabilityGate();
   /** `undefined` in memory. */
@@ -198,13 +202,19 @@ export class LocalHost implements StoreHost {
   /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
   #callNow(request: Request): Promise<unknown> {
     try {
-      const earlier = kindOf(request) === 'read' ? this.engine?.executed() : this.#slowReads.before(request);
+      const earlier = this.#before(request);
       const reply = andThen(earlier, () => this.#execute(request));
       if (earlier) this.#barrier.closeUntil(earlier);
       return reply instanceof Promise ? this.#replies.add(reply) : Promise.resolve(reply);
     } catch (error) {
       return Promise.reject(toFailure(error));
     }
+  }
+
+  /** Waits for the earlier calls that a request must not overtake. `undefined` if there are none. */
+  #before(request: Request): Promise<unknown> | undefined {
+    if (kindOf(request) === 'read') return this.engine?.executed();
+    return this.#slowReads.size > 0 && mayWrite(request) ? this.#slowReads.before(scopeOf(request)) : undefined;
   }
 
   /**
@@ -404,7 +414,10 @@ export class LocalHost implements StoreHost {
     const early = this.#phase.is === 'loading' ? this.#readWhileLoading(store, request) : undefined;
     const page = request.call === 'scan' || request.call === 'query' ? this.#preview?.find(request) : undefined;
     const result = early ?? page ?? read(store, request);
-    this.#slowReads.add(request, result);
+    if (result instanceof Promise && ruleOf(request).holdsWrites?.(request)) {
+      const release = this.#slowReads.add(scopeOf(request));
+      result.then(release, release);
+    }
     return !early && mustBeDurable(request) ? this.#whenDurable(result) : result;
   }
 

@@ -260,24 +260,54 @@ interface CallRule<R> {
   readonly kind: 'read' | 'write' | 'merge' | 'notice' | 'control';
   /** Returns the data that a request depends on or changes. Default: none. */
   readonly scope?: (request: R) => Scope;
+  /**
+   * Returns whether later writes of its scope wait for the reply. A read is repeated when missing
+   * values arrive, and after a failover, and would see those writes then.
+   */
+  readonly holdsWrites?: (request: R) => boolean;
+  /** Returns whether the engine takes it while the store is loading. */
+  readonly needsNoLoad?: (request: R) => boolean;
+  /** It waits for the earlier requests of its scope, but later ones need not wait for it. */
+  readonly mayBeOvertaken?: true;
+  /** It may wait long for the network, so `close` does not wait for it. */
+  readonly isSlow?: true;
 }
 
-/** The kind and the scope of each call. Scheduler, outbox and host order calls by this table. */
+/** For more keys, waiting until the store is loaded is as fast as reading them one by one. */
+const KEYS_WHILE_LOADING_MAX = 16;
+
+const always = () => true;
+
+/** Views show later writes anyway, so typing does not wait for them. */
+const isNoView = ({ isFirstPage }: PageOptions) => isFirstPage === undefined;
+
+/** The rules of each call. Scheduler, outbox and host order calls by this table. */
 const CALLS = {
   open: { kind: 'control' },
   configure: { kind: 'control' },
   write: { kind: 'write', scope: ofWrite },
   clear: { kind: 'write', scope: everything },
-  status: { kind: 'control', scope: everything },
-  get: { kind: 'read', scope: ofKeys },
-  has: { kind: 'read', scope: ofKey },
-  siblings: { kind: 'read', scope: ofKey },
+  status: { kind: 'control', scope: everything, mayBeOvertaken: true },
+  get: {
+    kind: 'read',
+    scope: ofKeys,
+    holdsWrites: always,
+    needsNoLoad: ({ keys }) => keys.length <= KEYS_WHILE_LOADING_MAX,
+  },
+  has: { kind: 'read', scope: ofKey, holdsWrites: always, needsNoLoad: always },
+  siblings: { kind: 'read', scope: ofKey, holdsWrites: always },
   catchUp: { kind: 'read', scope: ofPrefix },
-  scan: { kind: 'read', scope: ofPrefix },
-  query: { kind: 'read', scope: ofQuery },
+  scan: { kind: 'read', scope: ofPrefix, holdsWrites: isNoView },
+  // An index can take seconds to build, so only the scheduler holds writes back for it.
+  query: {
+    kind: 'read',
+    scope: ofQuery,
+    holdsWrites: (query) => isNoView(query) && query.columns.length === 0 && query.select !== 'count',
+  },
   unsent: { kind: 'read', scope: ofCollection },
-  document: { kind: 'read', scope: ofRow },
-  expiry: { kind: 'read', scope: ofKey },
+  // An open document is like a view.
+  document: { kind: 'read', scope: ofRow, holdsWrites: ({ known }) => known.length === 0 },
+  expiry: { kind: 'read', scope: ofKey, holdsWrites: always },
   vector: { kind: 'read', scope: everything },
   dots: { kind: 'read', scope: everything },
   collections: { kind: 'read', scope: everything },
@@ -286,12 +316,12 @@ const CALLS = {
     kind: 'control',
     scope: ({ change }) => (typeof change === 'object' && 'leave' in change ? everything() : []),
   },
-  account: { kind: 'control' },
+  account: { kind: 'control', isSlow: true },
   introduce: { kind: 'control' },
   setDisconnected: { kind: 'control' },
-  refreshMailboxes: { kind: 'control' },
-  flushMailboxes: { kind: 'control' },
-  fillMailboxes: { kind: 'control' },
+  refreshMailboxes: { kind: 'control', isSlow: true },
+  flushMailboxes: { kind: 'control', isSlow: true },
+  fillMailboxes: { kind: 'control', isSlow: true },
   eraseMailbox: { kind: 'control' },
   export: { kind: 'read', scope: everything },
   import: { kind: 'merge', scope: everything },
@@ -302,24 +332,23 @@ const CALLS = {
   abortFile: { kind: 'control' },
   addingFiles: { kind: 'control' },
   hasFile: { kind: 'control' },
-  readChunk: { kind: 'control' },
-  abortRead: { kind: 'control' },
+  readChunk: { kind: 'control', isSlow: true },
+  abortRead: { kind: 'control', isSlow: true },
   present: { kind: 'notice' },
-  watch: { kind: 'notice' },
+  watch: { kind: 'notice', needsNoLoad: always },
   close: { kind: 'control', scope: everything },
 } as const satisfies { [C in Call]: CallRule<Calls[C]['request']> };
+
+export function ruleOf({ call }: Request): CallRule<Request> {
+  return CALLS[call] as CallRule<Request>;
+}
 
 export function kindOf({ call }: Request): CallRule<never>['kind'] {
   return CALLS[call].kind;
 }
 
 export function scopeOf(request: Request): Scope {
-  return (CALLS[request.call] as CallRule<Request>).scope?.(request) ?? [];
-}
-
-/** Returns whether a request may wait long for the network. `close` does not wait for it. */
-export function isSlow({ call }: Request): boolean {
-  return call === 'readChunk' || call === 'abortRead' || call === 'account' || call.endsWith('Mailboxes');
+  return ruleOf(request).scope?.(request) ?? [];
 }
 
 export function isNotice(request: Request): boolean {

@@ -28,13 +28,13 @@ export function ofWrite({ operations, expectedKeys = [], expectedRows = [] }: Wr
   return [...operations.flatMap(targetsOf), ...expectedKeys.map(([key]) => key), ...rows];
 }
 
-export function overlap(one: Scope, other: Scope): boolean {
+function overlap(one: Scope, other: Scope): boolean {
   if (!('prefixes' in one)) return one.some((key) => includes(other, key));
   if (!('prefixes' in other)) return overlap(other, one);
   return overlap(one.prefixes, other) || overlap(other.prefixes, one);
 }
 
-/** Returns a test for `overlap` with one scope, which is faster for long lists of keys. */
+/** Returns a test of whether other scopes overlap with this one. */
 export function overlapsWith(scope: Scope): (other: Scope) => boolean {
   if ('prefixes' in scope) return (other) => overlap(scope, other);
   const keys = new Set(scope);

@@ -3,13 +3,14 @@
  * the next leader if the first one does not answer.
  *
  * A write that may be sent twice has a request id, so that the engine does not execute it twice.
- * Such a write is not sent until the earlier reads of its keys are answered. Otherwise the leader
+ * Such a write is not sent until the earlier reads of its data are answered. Otherwise the leader
  * could store the write and end before it answers a read. The next leader would repeat that read,
  * and return the value of a write that was called later.
  */
 
 import type { Failure } from '../../basics/errors.js';
-import { isSlow, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../requests/host.js';
+import { isWrite, type Reply, type RequestId, ruleOf, scopeOf, type WriteReply } from '../requests/host.js';
+import { ScopeQueue } from '../requests/scope-queue.js';
 import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
 
@@ -31,6 +32,8 @@ interface PendingCall {
   request: ForwardedRequest;
   /** Of a `write`: the undo record of its last execution. */
   undoRecord?: Uint8Array;
+  /** Of a sent read: lets the writes of its data go on. */
+  release?: () => void;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (failure: Failure) => void;
 }
@@ -60,8 +63,9 @@ export class Outbox {
   readonly #sent = new Map<number, PendingCall>();
   /** The sent writes that have a request id, by their numbers. */
   readonly #writesInFlight = new Map<number, PendingCall>();
-  /** For each key and row, how many of the sent calls read it. */
-  readonly #readCounts = new Map<string, number>();
+  readonly #sentReads = new ScopeQueue();
+  /** Whether the next call is a write that waits for some of those. */
+  #awaitsReads = false;
   #nextId = 1;
   #nextWriteNumber = 1;
   #send: ((call: OutgoingCall) => void) | undefined;
@@ -83,7 +87,7 @@ export class Outbox {
   /** Whether no call is waiting that `close` has to wait for. */
   get #isDrained(): boolean {
     for (const calls of [this.#sent.values(), this.#queue]) {
-      for (const { request } of calls) if (!isSlow(request)) return false;
+      for (const { request } of calls) if (!ruleOf(request).isSlow) return false;
     }
     return true;
   }
@@ -168,31 +172,26 @@ export class Outbox {
   }
 
   #clearSent(): void {
+    for (const { release } of this.#sent.values()) release?.();
     this.#sent.clear();
     this.#writesInFlight.clear();
-    this.#readCounts.clear();
   }
 
-  #isBeingRead(write: ForwardedRequest): boolean {
-    if (this.#readCounts.size === 0) return false;
-    const scope = scopeOf(write);
-    return 'prefixes' in scope || scope.some((key) => this.#readCounts.has(key));
-  }
-
-  #countReads(request: ForwardedRequest, change: 1 | -1): void {
-    // Queries and ranges are left out, because a view that loads must not delay writes.
-    const scope = kindOf(request) === 'read' && request.call !== 'query' ? scopeOf(request) : [];
-    for (const key of 'prefixes' in scope ? [] : scope) {
-      const count = (this.#readCounts.get(key) ?? 0) + change;
-      if (count > 0) this.#readCounts.set(key, count);
-      else this.#readCounts.delete(key);
-    }
+  /** Returns whether a write has to wait for reads. The queue goes on when they are answered. */
+  #waitsForReads(write: ForwardedRequest): boolean {
+    const reads = this.#sentReads.size > 0 ? this.#sentReads.before(scopeOf(write)) : undefined;
+    this.#awaitsReads = reads !== undefined;
+    void reads?.then(() => {
+      this.#awaitsReads = false;
+      this.#flush();
+    });
+    return this.#awaitsReads;
   }
 
   #take(id: number): PendingCall | undefined {
     const call = this.#sent.get(id);
     this.#sent.delete(id);
-    if (call) this.#countReads(call.request, -1);
+    call?.release?.();
     if (call && isWrite(call.request) && call.request.requestId) this.#writesInFlight.delete(call.request.requestId.n);
     // Deferred, because the callers may make further calls when they get this reply.
     if (this.#isDrained) queueMicrotask(() => this.#notifyDrained());
@@ -205,7 +204,7 @@ export class Outbox {
   }
 
   #flush(): void {
-    for (let send = this.#send; send; send = this.#send) {
+    for (let send = this.#send; send && !this.#awaitsReads; send = this.#send) {
       const [next] = this.#queue;
       if (!next) return;
       // A write keeps its request id when it is sent again, which makes it idempotent.
@@ -213,7 +212,7 @@ export class Outbox {
         const n = next.request.requestId?.n ?? this.#nextWriteNumber;
         const [oldest = n] = this.#writesInFlight.keys();
         if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
-        if (this.#isBeingRead(next.request)) return;
+        if (this.#waitsForReads(next.request)) return;
         if (!next.request.requestId) {
           this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };
@@ -222,7 +221,7 @@ export class Outbox {
       }
       this.#queue.shift();
       this.#sent.set(next.id, next);
-      this.#countReads(next.request, 1);
+      if (ruleOf(next.request).holdsWrites?.(next.request)) next.release = this.#sentReads.add(scopeOf(next.request));
       send({ id: next.id, request: next.request });
     }
   }
