@@ -69,6 +69,8 @@ it('gives a slow consumer only the newest change of each key', async () => {
   await store.close();
   expect(await collect(changes)).toMatchObject([
     { key: 'b', value: 1, previous: undefined, origin: 'local' },
+    // The consumer may have seen it in a read.
+    { key: 'passing', value: undefined, previous: undefined, origin: 'local' },
     { key: 'gone', value: undefined, previous: 0, origin: 'local' },
     { key: 'a', value: 100, previous: undefined, origin: 'local' },
   ]);
@@ -127,15 +129,17 @@ describe('the buffer', () => {
     return { event: 'changed', ...columns, by: [''], at: [0], collections: [], revision: 0, conflicts: [], size: 0 };
   };
 
-  it('does not grow while keys are created and deleted', async () => {
+  it('keeps only the last 10,000 deletes of keys that came and went', async () => {
     const stream = new ChangeStream<number>('', undefined, undefined as never, () => {});
     stream.push(event('stays', undefined, 1));
-    for (let n = 0; n < 10_000; n++) {
+    for (let n = 0; n < 10_005; n++) {
       stream.push(event(`passing ${n}`, undefined, n));
       stream.push(event(`passing ${n}`, n, undefined));
     }
     stream.end();
-    expect(await collect(stream)).toMatchObject([{ key: 'stays', value: 1, previous: undefined, origin: 'remote' }]);
+    const [first, second, ...rest] = await collect(stream);
+    expect(first).toMatchObject({ key: 'stays', value: 1, previous: undefined, origin: 'remote' });
+    expect([second?.key, second?.value, rest.length]).toEqual(['passing 5', undefined, 9_999]);
   });
 
   it('delivers changes to several pending `next` calls in order', async () => {

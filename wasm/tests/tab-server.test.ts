@@ -244,19 +244,46 @@ it('keeps only the newest change of each key for an unresponsive tab, and sends 
   expect(events()).toHaveLength(1);
 });
 
-it('sends a tab that is behind the last size and status before a reply, and only once', async () => {
+it.each([
+  [0, true, false],
+  [10_000, false, true],
+])('tells a tab that is behind of a key that came and went before %i others', (others, hasDelete, mustRead) => {
+  join(['']);
+  for (let n = 0; n < 300; n += 1) emit(changed('k', 1));
+  // A reply may have shown the key to the tab in between.
+  for (let n = 0; n <= others; n += 1) {
+    emit(changed(`job/${n}`, 1));
+    emit(changed(`job/${n}`, undefined, 1));
+  }
+  events();
+  ping(256);
+  const [{ keys, hasDeferred }] = events() as [ChangedEvent];
+  expect([keys.includes('job/0'), hasDeferred]).toEqual([hasDelete, mustRead]);
+});
+
+it('keeps the last error of each code for a tab that is behind', () => {
+  join(['']);
+  for (let n = 0; n < 256; n += 1) emit(changed('k', 1));
+  const error = (message: string) => ({ event: 'error', failure: { code: 'NotDurable', message } }) as const;
+  for (const message of ['first', 'last']) emit(error(message));
+  events();
+  ping(256);
+  expect(events()).toEqual([error('last')]);
+});
+
+it('sends a tab that is behind the last size, members and status before a reply, and only once', async () => {
   join(['']);
   for (let n = 0; n < 300; n += 1) emit(changed('k', 1));
   const size = { event: 'size', size: 6 } as const;
   const status = { event: 'status', status: { pending: 1 } as Status } as const;
-  emit(size);
-  emit(status);
+  const members = { event: 'members', list: { members: [] } } as unknown as HostEvent;
+  for (const event of [size, members, status]) emit(event);
   sent = [];
   for (const key of ['a', 'b']) {
     send(has(key));
     await reply();
   }
-  const expected = [{ event: size }, { event: status }, { type: 'reply' }, { type: 'reply' }];
+  const expected = [{ event: size }, { event: members }, { event: status }, { type: 'reply' }, { type: 'reply' }];
   expect(sent.map(({ message }) => message)).toMatchObject(expected);
 });
 

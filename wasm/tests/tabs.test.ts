@@ -1,5 +1,5 @@
 /** Several tabs of one browser with the same store. */
-import type { Transaction } from '@gossipstore/core';
+import type { GossipStore, Transaction } from '@gossipstore/core';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
 import type { Internals } from '../ts/stores/store/internals.js';
@@ -48,6 +48,38 @@ it('loses no increment when the leader is closed in the middle', async () => {
   await first.close();
   await Promise.all(counted);
   for (const page of others) expect(await get(page, 'n')).toBe(100);
+});
+
+it('shows a busy tab the delete of a key that it has read while it was behind', async () => {
+  const [leader, follower] = [await tab(), await tab()];
+  let dialog = follower.waitForEvent('dialog');
+  const shown = follower.evaluate(async () => {
+    const store = stores.list as GossipStore;
+    const jobs = store.view({ prefix: 'job/' });
+    await jobs.ready;
+    alert('busy');
+    const job = store.view('job/1');
+    alert('still busy');
+    await job.ready;
+    await store.set('job/2', 2);
+    return [job.current, [...jobs.current.keys()]];
+  });
+  const busy = await dialog;
+  await leader.evaluate(async () => {
+    for (let n = 0; n < 300; n += 1) await stores.list?.set('other', n);
+    await stores.list?.set('job/1', 1);
+    const post = BroadcastChannel.prototype.postMessage;
+    BroadcastChannel.prototype.postMessage = function (message) {
+      post.call(this, message);
+      if (message.type === 'reply') Object.assign(globalThis, { hasReplied: true });
+    };
+  });
+  dialog = follower.waitForEvent('dialog');
+  await busy.accept();
+  await leader.waitForFunction(() => 'hasReplied' in globalThis);
+  await leader.evaluate(() => stores.list?.delete('job/1'));
+  await (await dialog).accept();
+  expect(await shown).toEqual([undefined, ['job/2']]);
 });
 
 it('takes the store from an unresponsive tab, even if other stores have similar names', async () => {

@@ -1,4 +1,3 @@
-import type { Status } from '../../gossipstore.js';
 import { type BufferedChange, ChangeBuffer } from '../requests/change-buffer.js';
 import type { HostEvent, PresenceEvent } from '../requests/host.js';
 import { PresenceTable } from '../requests/presence-table.js';
@@ -11,24 +10,24 @@ export class Backlog {
   /** The collections that have changed. The follower queries them again. */
   readonly #collections = new Set<string>();
   #size: number | undefined;
-  /** The last size that `takeSizeAndStatus` has returned. */
-  #takenSize: number | undefined;
   #revision = 0;
   #hasDeferred = false;
-  #status: Status | undefined;
-  #members: HostEvent | undefined;
+  /** The last size, members and status, and the last error of each code. */
+  readonly #latest = new Map<string, HostEvent>();
   #lastPresence: Pick<PresenceEvent, 'host' | 'present'> | undefined;
   readonly #presences = new PresenceTable();
 
   push(event: HostEvent, watched: readonly string[]): void {
-    if (event.event === 'status') this.#status = event.status;
-    else if (event.event === 'members') this.#members = event;
-    else if (event.event === 'size') this.#size = event.size;
+    if (event.event === 'size' || event.event === 'changed') {
+      this.#size = event.size;
+      this.#latest.set('size', { event: 'size', size: event.size });
+    }
+    if (event.event === 'status' || event.event === 'members') this.#latest.set(event.event, event);
+    else if (event.event === 'error') this.#latest.set(event.failure.code, event);
     else if (event.event === 'presence') {
       this.#lastPresence = event;
       this.#presences.update(event.present, event.changed);
     } else if (event.event === 'changed') {
-      this.#size = event.size;
       this.#revision = event.revision;
       this.#hasDeferred ||= event.hasDeferred;
       this.#changes.push(event, prefixMatcher(watched));
@@ -37,19 +36,18 @@ export class Backlog {
     }
   }
 
-  /** Returns events for the size and the status, if they are new since the last call. */
-  takeSizeAndStatus(): HostEvent[] {
-    const events: HostEvent[] = [];
-    if (this.#size !== undefined && this.#size !== this.#takenSize) events.push({ event: 'size', size: this.#size });
-    if (this.#status) events.push({ event: 'status', status: this.#status });
-    this.#takenSize = this.#size;
-    this.#status = undefined;
+  /** Returns the size, the members, the status and the errors, if they are new since the last call. */
+  takeState(): HostEvent[] {
+    const events = [...this.#latest.values()];
+    this.#latest.clear();
     return events;
   }
 
   /** Returns events that have the same effect as all that were pushed. */
   *events(): Generator<HostEvent> {
-    if (this.#members) yield this.#members;
+    const state = this.takeState();
+    // A change may name a new member, and a status may report that the changes have arrived.
+    yield* state.filter(({ event }) => event === 'members');
     const size = this.#size;
     if (size !== undefined) {
       const changes: (readonly [key: string, change: BufferedChange])[] = [];
@@ -64,7 +62,8 @@ export class Backlog {
         by: changes.map(([, { by }]) => by),
         at: changes.map(([, { at }]) => at),
         versions: changes.map(([, { version }]) => version),
-        hasDeferred: this.#hasDeferred,
+        // The views of keys read again then.
+        hasDeferred: this.#hasDeferred || this.#changes.isIncomplete,
         conflicts: [...this.#conflicts],
         collections: Array.from(this.#collections, (collection) => ({
           collection,
@@ -75,7 +74,7 @@ export class Backlog {
         size,
       };
     }
-    if (this.#status) yield { event: 'status', status: this.#status };
+    yield* state.filter(({ event }) => event === 'status' || event === 'error');
     if (!this.#lastPresence) return;
     const { host, present } = this.#lastPresence;
     yield { event: 'presence', host, present, changed: [...this.#presences] };

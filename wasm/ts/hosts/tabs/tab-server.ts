@@ -204,8 +204,8 @@ export class TabServer {
     const respond = (message: LeaderMessage) => {
       if (request.call === 'readChunk') follower.reads.delete(request.readId);
       if (this.#followers.get(tab) !== follower) return;
-      // After the reply to a write, the tab must not show an older size or status.
-      for (const event of follower.backlog?.takeSizeAndStatus() ?? []) this.#sendEvent(follower, event);
+      // After a reply, the tab must not show an older size, status or list of members.
+      for (const event of follower.backlog?.takeState() ?? []) this.#sendEvent(follower, event);
       follower.channel.send(message);
     };
     this.#host.call(request).then(

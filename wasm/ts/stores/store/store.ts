@@ -470,7 +470,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   /**
    * Iterates over the changes from this call on, by this tab and by peers, until the loop is left,
    * the signal aborts or the store is closed. If the consumer is slower than the changes, it gets
-   * the latest value of each key and not every step.
+   * the latest value of each key and not every step. Of keys that came and went meanwhile, it gets
+   * the last 10,000 deletes.
    */
   changes<T = unknown>(
     this: IfUntyped<KeysOf<S>, unknown>,
