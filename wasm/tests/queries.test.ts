@@ -1,12 +1,12 @@
 /** Queries and views of rows: their order, their ranges, and their contents and reports. */
 import { readFileSync } from 'node:fs';
-import { increment, type Query } from '@gossipstore/core';
+import { defineCollection, increment, type Query, typed } from '@gossipstore/core';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeValue } from '../ts/data/codec/codec.js';
 import { sortKey } from '../ts/queries/sort-key.js';
 import { type Card, engineOf, person, two } from './cards.js';
 import { fromHex } from './codec.js';
-import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';
+import { errorsOf, failure, meet, member, open, temporaryFolder, withRows } from './store.js';
 
 const ids = (rows: readonly { readonly id: string }[]) => rows.map(({ id }) => id).join('');
 
@@ -41,11 +41,14 @@ it.each<[Query<Card>['where'], string]>([
   [{ any: null, done: false }, 'gh'],
   [{ done: true }, ''],
   [{ any: { has: 'y' } }, 'd'],
-  [{ any: { gt: 4, lte: 5n } }, 'ab'],
+  [{ any: { has: { in: ['x', 'y'] } } }, 'cd'],
+  [{ any: { has: { gt: 'x' } } }, 'd'],
+  [{ updatedAt: { lt: new Date('2020-01-01') } }, ''],
+  [{ updatedAt: { gt: new Date('2020-01-01'), lt: Number.POSITIVE_INFINITY } }, 'abcdefgh'],
   [{ id: { startsWith: 'c' } }, 'c'],
   [{ id: { gt: 'b', lte: 'd' } }, 'cd'],
   [{ any: { in: [null, 5, 5, new Date(7)] } }, 'bfgh'],
-  [{ any: { in: new Set([5n, 5]), gt: 5 }, done: { in: [true, false] } }, 'a'],
+  [{ any: { in: new Set([5n, 5]), gt: 4n }, done: { in: [true, false] } }, 'a'],
   [{ any: { in: [] } }, ''],
   [{ id: { in: ['h', 'a', 'none'] }, any: null }, 'h'],
   [{ any: { not: null } }, 'abcdef'],
@@ -63,6 +66,85 @@ it.each<[Query<Card>['where'], string]>([
     expected,
     expected.length,
   ]);
+});
+
+it.each<[condition: object, expected: string]>([
+  [{ lt: 3 }, 'ef'],
+  [{ gt: 2 }, 'gh'],
+  [{ lte: Number.POSITIVE_INFINITY }, 'efgh'],
+  [{ lt: new Date(5) }, 'l'],
+  [{ gte: new Date(0) }, 'lm'],
+  [{ gte: false }, 'cd'],
+  [{ lt: true }, 'c'],
+  [{ lt: 2n }, 'jk'],
+  [{ gt: -5n }, 'jk'],
+  [{ lte: 'a' }, 'op'],
+  [{ gt: '' }, 'p'],
+  [{ gt: null, lt: 3 }, 'ef'],
+  [{ gte: null, lt: 3 }, 'abef'],
+  [{ gte: null, lt: 3, in: [null, 2, 3] }, 'abf'],
+  [{ gt: null }, 'cdefghijklmnopq'],
+  [{ gt: 3, lt: 2 }, ''],
+  [{ not: { lt: 3 } }, 'abcdghijklmnopq'],
+])('selects only values of its type by the range %o, with and without an index', async (any, expected) => {
+  const { cards } = await person();
+  const queries = (['id', 'any', '-any'] as const).map((orderBy) => ({ where: { any }, orderBy }));
+  const placing = queries.map((query) => cards.view(query));
+  await Promise.all(placing.map(({ ready }) => ready));
+  const numbers = [Number.NEGATIVE_INFINITY, 2, 3, Number.POSITIVE_INFINITY, Number.NaN];
+  const dates = [new Date(1), new Date(9), new Date(Number.NaN)];
+  await cards.insertMany(lettered([undefined, null, false, true, ...numbers, -1n, 1n, ...dates, '', 'a', [1]]));
+  for (const [i, query] of queries.entries()) {
+    const sorted = query.orderBy === '-any' ? [...expected].reverse().join('') : expected;
+    const loading = cards.view({ ...query, limit: 1, count: true });
+    await loading.ready;
+    expect([ids(await cards.find(query)), ids(placing[i]?.current ?? [])]).toEqual([sorted, sorted]);
+    expect([await cards.count(query), loading.total]).toEqual([expected.length, expected.length]);
+  }
+});
+
+it.each<[where: object, remedy: string]>([
+  [{ likes: {} }, 'leave the field out'],
+  [{ likes: { not: {} } }, 'leave the field out'],
+  [{ any: { has: {} } }, 'leave the field out'],
+  [{ any: { gt: null, lt: new Date('') } }, 'invalid date'],
+  [{ any: { gte: new Date('') } }, 'invalid date'],
+  [{ any: { not: new Date('') } }, 'invalid date'],
+  [{ likes: { lt: Number.NaN } }, 'other than NaN'],
+  [{ likes: { lt: null } }, 'leave that out'],
+  [{ likes: { lte: null } }, 'leave that out'],
+  [{ likes: { gt: [1] } }, 'pass a number'],
+  [{ likes: { gte: 1, lt: '5' } }, 'two types'],
+  [{ any: { startsWith: 'a', lt: 5 } }, 'two types'],
+  [{ any: { has: ['x'] } }, '{ has: { in: [a, b] } }'],
+  [{ id: { has: 'x' } }, 'no set or array'],
+  [{ id: { gt: null } }, 'a text'],
+  [{ updatedAt: { lt: '2020-01-01' } }, 'milliseconds'],
+  [{ updatedBy: { not: { id: 'ada' } } }, 'store.me'],
+  [{ OR: [{ likes: 1 }, { likes: 2 }] }, 'filter'],
+  [{ NOT: { likes: 1 } }, 'filter'],
+  [{ 'address.city': 'Bonn' }, 'filter'],
+  [{ labels: 'x' }, '{ has: … }'],
+  [{ labels: { in: ['x'] } }, '{ has: … }'],
+  [{ labels: { not: 'x' } }, '{ has: … }'],
+])('refuses %o, and names the remedy', async (where, remedy) => {
+  const { cards } = await person({ defaults: { labels: new Set() } });
+  for (const method of ['view', 'find', 'count'] as const)
+    expect((await failure('InvalidOptions', () => cards[method]({ where }))).message).toContain(remedy);
+});
+
+it('selects the values that look like mistakes by the remedies', async () => {
+  const rows = defineCollection(typed<{ any: unknown; or: number; city: string }>(), { storedAs: { city: 'a.city' } });
+  const { rows: odd } = await withRows(await member(), rows);
+  await odd.insertMany(lettered([{}, [['x']], Number.NaN]).map((row, or) => ({ ...row, or, city: row.id })));
+  const wheres = [
+    { any: { in: [{}] } },
+    { any: { has: { in: [['x']] } } },
+    { any: Number.NaN },
+    { or: 1 },
+    { city: 'c' },
+  ];
+  expect((await Promise.all(wheres.map((where) => odd.find({ where })))).map(ids)).toEqual([...'abcbc']);
 });
 
 it.each([

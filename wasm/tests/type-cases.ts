@@ -201,6 +201,7 @@ rows.find({
   orderBy: ['-likes', 'title'],
   locale: 'sv',
 });
+rows.find({ where: { labels: { has: { in: ['a', 'b'] } }, updatedAt: { lt: new Date() } } });
 // @ts-expect-error it would match nothing
 notes.find({ where: { tags: 'a' } });
 // @ts-expect-error no text

@@ -27,6 +27,13 @@ const RANKS = [
   { a: 1 },
 ];
 
+/** Returns the type of a value, if a range can select it. */
+function orderedType(value: unknown): string | undefined {
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type === 'Number' || type === 'Date') return Number.isNaN(Number(value)) ? undefined : type;
+  return ['Boolean', 'BigInt', 'String'].includes(type) ? type : undefined;
+}
+
 /** Returns a value of any type. Only its first kilobyte would count for the order. */
 function anyValue(dice: Dice): unknown {
   const value = randomValue(dice.fraction, { buffers: true, proto: true, wide: true });
@@ -99,8 +106,9 @@ export function queryOf(dice: Dice): ModelQuery {
   }
   if (bounded !== 'id' && dice.chance(0.3)) {
     const [bound, signs] = dice.pick(Object.entries({ gt: [1], gte: [0, 1], lt: [-1], lte: [-1, 0] }));
-    const value = dice.pick(RANKS);
+    const value = dice.pick(RANKS.filter(orderedType));
     where[bounded] = { [bound]: value };
+    tests.push((row) => orderedType(row[bounded]) === orderedType(value));
     tests.push((row) => signs.includes(Math.sign(compare(row[bounded], value))));
   }
   for (const [field, prefixes] of Object.entries({ title: ['', 'm', ' ', 'milk'], id: ['r1', 'r'] })) {

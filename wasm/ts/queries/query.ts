@@ -15,8 +15,10 @@ import {
   contains,
   EVERYTHING,
   intersect,
+  isList,
   type KeyRange,
   matches,
+  namesScalar,
   parseCondition,
 } from './condition.js';
 import { compareBytes, END, inverted, sortKey } from './sort-key.js';
@@ -31,14 +33,18 @@ export type Order<T> = (keyof Queryable<T> & string) | `-${keyof Queryable<T> & 
 export interface Query<T> {
   /**
    * A condition for each field: a value; a range by `gt`, `gte`, `lt` and `lte`; `in` for any of
-   * some values; `not` with a value or a condition; `startsWith` for a text; or `has` for a member
-   * of a set or array. `null` also matches a missing field, and `undefined` is refused. A value may
-   * have up to 1 KiB.
+   * some values; `not` with a value or a condition; `startsWith` for a text; or `has` with a value
+   * or a condition for a member of a set or array. `null` also matches a missing field. A range
+   * leaves out missing fields and values of other types. A value may have up to 1 KiB.
+   *
+   * Throws `InvalidOptions` for `undefined`, `{}`, an invalid date, and a bound such as NaN.
    *
    * An index answers equal values, `in` up to 1,000 combinations of values, and a range or prefix
    * of the first key of `orderBy`. The tab checks all other conditions row by row.
    */
-  where?: { [K in keyof Queryable<T>]?: ConditionOn<Queryable<T>[K]> } | undefined;
+  where?:
+    | { [K in keyof Queryable<T>]?: ConditionOn<K extends 'updatedAt' ? number | Date : Queryable<T>[K]> }
+    | undefined;
   /**
    * The properties by which rows are sorted, such as `['done', '-due']`: missing values and `null`
    * first, then booleans, numbers, bigints, dates, texts by code point, and all others by their
@@ -62,6 +68,9 @@ export interface Query<T> {
 export const QUERY_OPTIONS = ['where', 'orderBy', 'locale', 'limit', 'after', 'filter'] as const;
 
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
+
+/** The name of a nested property in other libraries, such as `address.city`. */
+const PATH = /^[a-z_]\w*(\.\w+)+$/i;
 
 const BY_ID: OrderKey = { name: 'id', isDescending: false };
 
@@ -117,7 +126,10 @@ export class QueryPlan {
     this.filter = checkFilter(method, query.filter);
     if (typeof where === 'function') throw invalidOptions(method, '`where` takes values; pass a function as `filter`');
     for (const [name, given] of checkObject(method, 'where', where).sort(([a], [b]) => compareBytes(a, b))) {
-      this.#residual.set(name, parseCondition(method, name, given));
+      const condition = parseCondition(method, name, given);
+      if (isList(definition.defaults.get(name)?.value) && namesScalar(condition))
+        throw invalidOptions(method, `\`${name}\` is a set or an array; select its members by { has: … }`);
+      this.#residual.set(name, condition);
     }
     this.selectsAll = this.#residual.size === 0 && !this.filter && after === undefined;
     const order = parseOrder(method, orderBy);
@@ -266,6 +278,11 @@ function columnOf(method: string, definition: CollectionDefinition, key: OrderKe
   if (name === 'updatedBy') return { ...key, field: name, valueIn: ({ by }) => by };
   if (definition.docs.has(name))
     throw invalidOptions(method, `queries do not see the document \`${name}\`; search its \`text()\``);
+  if (PATH.test(name))
+    throw invalidOptions(
+      method,
+      `queries do not follow the path \`${name}\`; use \`filter\`, or rename a field of this name by \`storedAs\``,
+    );
   const field = definition.storedName(method, name);
   const fallback = definition.defaults.get(name);
   const valueIn = ({ values }: RowCell) => (Object.hasOwn(values, field) ? own(values, field) : fallback?.value);

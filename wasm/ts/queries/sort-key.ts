@@ -28,6 +28,15 @@ const OTHER = '\x09';
 /** Sorts after every position. */
 export const END = '\xff';
 
+/** The sort keys of each type that has an order. NaN and invalid dates are in no range. */
+const TYPE_RANGES = [
+  [FALSE, NUMBER],
+  [NUMBER, NUMBER + END.repeat(8)],
+  [NEGATIVE_BIGINT, DATE],
+  [DATE, DATE + END.repeat(8)],
+  [TEXT, OTHER],
+] as const;
+
 const float = new DataView(new ArrayBuffer(8));
 const floatBytes = new Uint8Array(float.buffer);
 
@@ -55,6 +64,11 @@ export function sortKey(value: unknown): string {
         ? DATE + numberKey((value as Date).getTime() / 1000)
         : OTHER + escaped(toBytes(value, FILES_ANYWHERE));
   }
+}
+
+/** Returns the range of all values that can be compared with the value of a sort key. */
+export function rangeOfType(key: string): readonly [from: string, until: string] | undefined {
+  return TYPE_RANGES.find(([from, until]) => from <= key && key < until);
 }
 
 /** Returns the sort key of a descending column. */
