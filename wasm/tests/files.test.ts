@@ -1,11 +1,19 @@
 /** Files as values and fields. Their way through mailboxes is tested in `net` and `tests/e2e`. */
 import { readFileSync } from 'node:fs';
-import { assign, defineCollection, defineSchema, GossipStore, type StoredFile, typed } from '@gossipstore/core';
+import {
+  assign,
+  defineCollection,
+  defineSchema,
+  GossipStore,
+  increment,
+  type StoredFile,
+  typed,
+} from '@gossipstore/core';
 import { connect, createNetwork, type Network } from '@gossipstore/core/testing';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
-import { collect, failure, meet, member, open, temporaryFolder } from './store.js';
+import { collect, failure, meet, member, open, temporaryFolder, withRows } from './store.js';
 
 const CHUNK = 512 * 1024;
 
@@ -135,6 +143,16 @@ describe('while a file is being added', () => {
     await Promise.all([failed, store.set('b', 1)]);
     expect([await value, await view.ready]).toEqual(['before', 'before']);
   });
+});
+
+it('a file that cannot be read fails only its own update, also with a validator', async () => {
+  const schema = z.object({ photo: z.file().optional(), likes: z.number().optional() });
+  const { rows } = await withRows(await member(), defineCollection(schema));
+  await rows.insertMany([{ id: 'a' }, { id: 'b' }]);
+  const broken = Object.assign(photo(), { slice: () => ({ arrayBuffer: () => Promise.reject(new Error('gone')) }) });
+  const like = () => rows.update('b', { likes: increment(1) });
+  await Promise.all([like(), failure('InvalidFile', () => rows.update('a', { photo: broken as never })), like()]);
+  expect([(await rows.get('a'))?.photo, (await rows.get('b'))?.likes]).toEqual([undefined, 2]);
 });
 
 it('leads from an insert with a file in an object to `upsert` with `assign`', async () => {

@@ -17,9 +17,6 @@ import type { Writer } from './writer.js';
  */
 const UPDATES_MAX = 256;
 
-/** The errors by which the engine refuses a transaction because of one of its writes. */
-const REFUSALS = ['TooLarge', 'InvalidKey'];
-
 interface Update {
   /** Reads and writes through the transaction. If it rejects, it has written nothing. */
   readonly apply: (tx: Transaction) => Promise<void>;
@@ -92,11 +89,12 @@ export class Updates {
         else resolve();
       }
     } catch (error) {
-      // One invalid update fails the shared transaction. Each update is then repeated in a
-      // transaction of its own, so that the valid ones succeed.
-      const isOneRefused = updates.length > 1 && error instanceof GossipStoreError && REFUSALS.includes(error.code);
+      // The error may belong to one update, so each is repeated in a transaction of its own. Not if
+      // the writes have taken effect, or may still do so when the storage answers again.
+      const mayBeWritten =
+        error instanceof GossipStoreError && (error.isVisible || error.code === 'StorageUnavailable');
       for (const update of updates) {
-        if (isOneRefused) await this.#commit({ ...group, updates: [update] });
+        if (updates.length > 1 && !mayBeWritten) await this.#commit({ ...group, updates: [update] });
         else update.reject(error);
       }
     }
