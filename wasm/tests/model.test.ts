@@ -36,7 +36,7 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'false',
     /the view .* differs/,
   ],
-  ['a form writes all its fields', /isSame\d*\(base, value\)/, 'false', /differs/],
+  ['a form writes all its fields', /isUnchanged\d*\(base, value\)/, 'false', /differs/],
   [
     'an own increment is shown twice',
     /for \(const \{ field, value, resolvesConflict \} of results\) \{/,

@@ -3,7 +3,7 @@ import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../basi
 import type { PendingWrites } from '../calls/pending-writes.js';
 import type { Scheduler } from '../calls/scheduler.js';
 import { snapshot } from '../data/codec/snapshot.js';
-import { fieldsOf, type RowFormat } from '../definitions/row-format.js';
+import type { RowFormat } from '../definitions/row-format.js';
 import type { Documents } from '../documents/documents.js';
 import { rowKey } from '../hosts/requests/operation.js';
 import type { StatusTracker } from '../hosts/requests/status-tracker.js';
@@ -324,8 +324,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
    */
   form(row: Row<T>): Form<New> {
     const opened = this.#openedCell('form', row);
-    const values = fieldsOf(this.#format.looseRowOf(opened));
-    return new Form(opened, values, {
+    return new Form(opened, this.#format.looseRowOf(opened), {
       history: this.#store.writer.history,
       write: (changes, origin) => this.#updateFrom(origin, 'save', changes),
       writeInTurn: (changes, origin) => this.#updateInTurn(origin, changes),

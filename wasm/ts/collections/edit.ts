@@ -6,7 +6,7 @@ import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, FILES_ANYWHERE, UNDEFINED 
 import { attach, attachedTo } from '../data/values/attachments.js';
 import { compareBytes } from '../queries/sort-key.js';
 import type { FieldOperator, OperatorKind } from '../rows/operators.js';
-import type { RowCell } from '../rows/row-cell.js';
+import type { Fields, RowCell } from '../rows/row-cell.js';
 import type { Receipt } from '../writes/history.js';
 
 export interface Edit {
@@ -24,10 +24,22 @@ export interface Edit {
 export interface Origin {
   /** The row that it has opened with. The edit replaces only its values, and this device's own. */
   readonly opened: RowCell;
-  /** For each set or object that is written item by item, the values that its input has had. */
-  readonly bases?: ReadonlyMap<string, readonly unknown[]>;
+  /** The fields that are written item by item. */
+  readonly items?: ReadonlyMap<string, Items>;
   /** Set when the edit is sent. */
   receipt?: Receipt | undefined;
+}
+
+/** The operators that take the place of a form's value. */
+export interface Items {
+  readonly operators: readonly FieldOperator[];
+  /** The other properties of an object. They complete it if the field is missing. */
+  readonly start?: Fields | undefined;
+}
+
+/** Returns the value that a form's edit applies to if its field is missing. */
+export function startOfForm({ name, kind, origin }: Edit): Fields | undefined {
+  return kind === 'assign' ? origin?.items?.get(name)?.start : undefined;
 }
 
 /** Encodes a value or an operator. Throws if it cannot be stored. */

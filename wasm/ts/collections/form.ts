@@ -6,27 +6,30 @@
  * row, but the person has changed only `title`.
  */
 
+import { isPlainObject } from '../basics/built-in.js';
 import { checkObject, invalidOptions } from '../basics/check.js';
 import { snapshot } from '../data/codec/snapshot.js';
 import { asFile } from '../data/values/attachments.js';
 import type { Written } from '../data/values/value-types.js';
+import { fieldsOf } from '../definitions/row-format.js';
 import { DocumentHandle } from '../documents/document-handle.js';
+import { confirmed } from '../rows/operators.js';
 import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows/row.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
-import { isOperator, type Origin } from './edit.js';
-import { haveItems, isSame, operatorsOf } from './item-edits.js';
+import { type Items, isOperator, type Origin } from './edit.js';
+import { type Base, isUnchanged } from './form-inputs.js';
+import { itemsOf } from './item-edits.js';
 
 /** One call of `save`. */
 interface Save extends Origin {
   /** Whether the row has its values for good. After a failure with `isVisible`, that is unknown. */
   isStored: boolean;
-  readonly bases: Map<string, unknown[]>;
+  readonly items: Map<string, Items>;
 }
 
 /** The value that a save has given a field. */
-interface Saved {
-  readonly value: unknown;
+interface Saved extends Base {
   readonly save: Save;
 }
 
@@ -47,6 +50,9 @@ export class Form<New = Record<string, unknown>> {
   readonly values: { [K in keyof New]: NonNullable<New[K]> extends Blob ? Written<New[K]> : New[K] };
   readonly #opened: RowCell;
   readonly #openedValues: Fields;
+  readonly #openedConflicts: Fields;
+  /** The arguments of `initialize`. */
+  #initial: Fields = {};
   readonly #target: FormTarget;
   /** For each field, its saves in their order. */
   readonly #saves = new Map<string, Saved[]>();
@@ -54,8 +60,10 @@ export class Form<New = Record<string, unknown>> {
   readonly #pending = new Set<Save>();
 
   /** @internal */
-  constructor(opened: RowCell, values: Fields, target: FormTarget) {
+  constructor(opened: RowCell, row: Fields & { readonly conflicts: Fields }, target: FormTarget) {
+    const values = fieldsOf(row);
     this.#opened = opened;
+    this.#openedConflicts = row.conflicts;
     // A copy, because an input may change a set or a date of the row in place.
     this.#openedValues = snapshot(values);
     this.values = snapshot(values) as never;
@@ -63,10 +71,23 @@ export class Form<New = Record<string, unknown>> {
   }
 
   /**
+   * Takes the values that the inputs read before the person has touched them. `save` then compares
+   * these fields with exactly those. Only the first value of each field counts, so each render may
+   * call this.
+   */
+  initialize<Values extends RowChanges<New>>(values: Exact<Values, New>): void {
+    this.#initial = { ...snapshot(changedFields('initialize', values, () => false)), ...this.#initial };
+  }
+
+  /**
    * Writes the values that differ from this form's last save, or from its row before the first one.
    * A save that has failed does not count. After the undo of a save, the fields that it has changed
    * are written again. Operators are always written, and only `confirmed` counts as a save of its
    * field.
+   *
+   * Without `initialize`, a value is no change if an untouched input reads it: an empty one or
+   * `false` for a missing field, a text with other or no line breaks, or a date that is truncated
+   * to its day, minute or second. 0 fills a missing field unless somebody else sets it.
    *
    * The values replace those of the form's row and this device's own. If another member has changed
    * the same field since, both values stay as a conflict. Of a set or a plain object, only the
@@ -79,7 +100,7 @@ export class Form<New = Record<string, unknown>> {
     const { id = this.#opened.id } = isRowCopy(values) ? values : {};
     if (id !== this.#opened.id) throw invalidOptions('save', `this is not the form of the row ${id}; open a new one`);
     const earlier = [...this.#pending];
-    const save: Save = { opened: this.#opened, isStored: false, bases: new Map() };
+    const save: Save = { opened: this.#opened, isStored: false, items: new Map() };
     this.#pending.add(save);
     try {
       // The outcome of an earlier save or undo decides which values are changes.
@@ -102,20 +123,31 @@ export class Form<New = Record<string, unknown>> {
   /** Returns the changes among the values of a save, and notes them. */
   #begin(save: Save, values: unknown): Fields {
     const changes = changedFields('save', values, (name, value) =>
-      this.#basesOf(name).every((base) => isSame(base, value)),
+      this.#basesOf(name).every((base) => isUnchanged(base, value)),
     );
-    for (const [name, change] of Object.entries(changes)) {
-      const bases = this.#basesOf(name);
-      if (haveItems([change, ...bases])) {
-        // Only `assign` can write an object with files.
-        const hasFile = Object.values(change as object).some(asFile);
-        if (hasFile) Object.assign(changes, { [name]: operatorsOf(change, bases)[0] });
-        else save.bases.set(name, bases);
-      }
-      if (!isOperator(change)) this.#add(name, { value: snapshot(change), save });
-      else if (change.kind === 'confirm') this.#add(name, { value: change.argument, save });
-    }
-    return changes;
+    const noted = Object.entries(changes).map(([name, given]) => {
+      if (given instanceof DocumentHandle) return [name, given];
+      const value = isOperator(given) ? given.argument : snapshot(given);
+      const change = isOperator(given) ? given : this.#changeOf(save, name, value);
+      if (!isOperator(given) || given.kind === 'confirm') this.#add(name, { value, isExact: true, save });
+      return [name, change];
+    });
+    return Object.fromEntries(noted);
+  }
+
+  /** Returns the change that writes a value. Its items, if it has any, are noted in the save. */
+  #changeOf(save: Save, name: string, value: unknown): unknown {
+    const bases = this.#basesOf(name);
+    const isFirst = bases.some((base) => !('save' in base));
+    const stored = own(this.#openedValues, name);
+    // Only `assign` can write an object with files. Only a whole value ends `null` or a conflict.
+    const hasFile = isPlainObject(value) && Object.values(value).some(asFile);
+    const isWhole = isFirst && !hasFile && (stored === null || Object.hasOwn(this.#openedConflicts, name));
+    const items = isWhole ? undefined : itemsOf(value, bases, isFirst && stored === undefined);
+    if (items) save.items.set(name, items);
+    if (hasFile && items) return items.operators[0];
+    // Were it skipped because an equal value has arrived, that one's successor would replace it.
+    return isPlainObject(value) ? value : confirmed(value);
   }
 
   /**
@@ -146,10 +178,11 @@ export class Form<New = Record<string, unknown>> {
    * Returns the values that a field may have by this form's saves: that of the last one that holds,
    * and those of all later ones. An undo does not take back a value that the field had already.
    */
-  #basesOf(name: string): unknown[] {
-    let bases = [own(this.#openedValues, name)];
-    for (const { value, save } of this.#saves.get(name) ?? [])
-      bases = save.isStored && !save.receipt?.step?.isUndone ? [value] : [...bases, value];
+  #basesOf(name: string): Base[] {
+    const isExact = Object.hasOwn(this.#initial, name);
+    let bases = [{ value: own(isExact ? this.#initial : this.#openedValues, name), isExact }];
+    for (const saved of this.#saves.get(name) ?? [])
+      bases = saved.save.isStored && !saved.save.receipt?.step?.isUndone ? [saved] : [...bases, saved];
     return bases;
   }
 
@@ -168,12 +201,12 @@ export class Form<New = Record<string, unknown>> {
 export function changedFields(
   method: string,
   fields: unknown,
-  isUnchanged: (name: string, value: unknown) => boolean,
+  isSame: (name: string, value: unknown) => boolean,
 ): Fields {
   const isCopy = isRowCopy(fields);
   const changed = checkObject(method, 'fields', fields).filter(([name, value]) => {
     if (isCopy && RESERVED_FIELDS.includes(name)) return false;
-    return isOperator(value) || value instanceof DocumentHandle || !isUnchanged(name, value);
+    return isOperator(value) || value instanceof DocumentHandle || !isSame(name, value);
   });
   return Object.fromEntries(changed);
 }

@@ -1,52 +1,61 @@
-/** Turns a form's new set or object into operators, so that it keeps the items of others. */
+/**
+ * Turns a form's value into operators, so that it keeps the changes of others. They follow from the
+ * form alone, so they are the same whether those changes arrive before the save or after it.
+ */
 import { classOf, isPlainObject } from '../basics/built-in.js';
-import { decodeValue } from '../data/codec/codec.js';
-import { areEqual } from '../data/codec/equal.js';
+import { asFile } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
-import { FieldOperator, isElement } from '../rows/operators.js';
+import { FieldOperator, increment, isElement } from '../rows/operators.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
-import { applyEdit, type Edit, sorted, toEdit } from './edit.js';
+import { type Edit, type Items, toEdit } from './edit.js';
+import { type Base, changedProperties } from './form-inputs.js';
 
-/** Returns the edits that write the changed items of a value, or else the edit itself. */
+/**
+ * Returns the operators for the items in which a value differs from any of its bases, or
+ * `undefined` if it has to be written whole.
+ * @param isMissing whether the first base is that of a missing field
+ */
+export function itemsOf(value: unknown, bases: readonly Base[], isMissing: boolean): Items | undefined {
+  // It was typed, or is `Number('')`. As an increment, it gives way to the values of others.
+  if (value === 0)
+    return isMissing && !bases.some(({ isExact }) => isExact) ? { operators: [increment(0)] } : undefined;
+  const values = bases.map((base, at) => (at === 0 && isMissing ? (base.value ?? emptyLike(value)) : base.value));
+  if (isPlainObject(value) && values.every(isPlainObject)) {
+    const changed = new Set(bases.flatMap((base) => changedProperties(base, value)));
+    const properties = Object.fromEntries(Array.from(changed, (name) => [name, own(value, name)]));
+    const rest = Object.entries(value).filter(([name, property]) => !changed.has(name) && !asFile(property));
+    return {
+      operators: [new FieldOperator('assign', properties)],
+      start: isMissing ? Object.fromEntries(rest) : undefined,
+    };
+  }
+  if (!isSetOfElements(value) || !values.every(isSetOfElements)) return undefined;
+  const added = [...value].filter((element) => values.some((base) => !base.has(element)));
+  const removed = values.flatMap((base) => [...base]).filter((element) => !value.has(element));
+  return { operators: [new FieldOperator('add', added), new FieldOperator('remove', removed)] };
+}
+
+/** Returns the edits that write the items of a form's value, if the row takes them. */
 export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[] {
   const { name, origin } = edit;
-  const bases = origin?.bases?.get(name);
-  if (!origin || !bases) return [edit];
+  const items = origin?.items?.get(name);
+  if (!items) return [edit];
+  const edits = items.operators.map((operator) => ({ ...toEdit(name, operator), origin }));
+  const kind = edits[0]?.kind;
+  if (kind === 'increment') return own(format.looseRowOf(cell), name) === undefined ? edits : [];
   const { definition } = format;
-  const fields = definition.renamed(cell.values);
-  const present = own(definition.upgrades.has(name) ? fields : definition.withDefaults(fields), name);
-  const value = decodeValue(edit.bytes);
-  // Somebody has removed the field or changed its type, or it is only converted from an old one.
-  if (classOf(present) !== classOf(value)) return [edit];
-  const edits = operatorsOf(value, bases).map((operator) => ({ ...toEdit(name, operator), origin }));
-  // Only a whole value resolves a conflict.
-  const resolvesConflict = [origin.opened, cell].every((one) => own(format.looseRowOf(one).conflicts, name));
-  return resolvesConflict ? [{ ...toEdit(name, edits.reduce(applyEdit, present)), origin }] : edits;
+  const isUpgraded = definition.upgrades.has(name);
+  const fields: Fields = definition.renamed(cell.values);
+  const start = kind === 'assign' ? items.start : new Set();
+  const present = isUpgraded ? own(fields, name) : own({ [name]: start, ...definition.withDefaults(fields) }, name);
+  // Otherwise somebody has changed the field's type, or it is only converted from an old one.
+  return (kind === 'assign' ? isPlainObject(present) : classOf(present) === 'Set') ? edits : [edit];
 }
 
-/** Returns whether operators can turn each of these values into the others. */
-export function haveItems(values: readonly unknown[]): boolean {
-  const isSetOfElements = (value: unknown) => classOf(value) === 'Set' && [...(value as Set<unknown>)].every(isElement);
-  return values.every(isPlainObject) || values.every(isSetOfElements);
+function emptyLike(value: unknown): unknown {
+  return isPlainObject(value) ? {} : new Set();
 }
 
-/** As `areEqual`. Inputs such as checkboxes do not keep the order of a set. */
-export function isSame(one: unknown, other: unknown): boolean {
-  const areSets = classOf(one) === 'Set' && classOf(other) === 'Set';
-  return areSets ? areEqual(sorted(one as Set<unknown>), sorted(other as Set<unknown>)) : areEqual(one, other);
-}
-
-/** Returns the operators for the items in which a value differs from any of its bases. */
-export function operatorsOf(value: unknown, bases: readonly unknown[]): FieldOperator[] {
-  if (isPlainObject(value)) {
-    const objects = bases as Fields[];
-    const names = [value, ...objects].flatMap(Object.keys);
-    const changed = names.filter((name) => objects.some((base) => !isSame(own(base, name), own(value, name))));
-    return [new FieldOperator('assign', Object.fromEntries(changed.map((name) => [name, own(value, name)])))];
-  }
-  const elements = value as Set<unknown>;
-  const sets = bases as Set<unknown>[];
-  const added = [...elements].filter((element) => sets.some((base) => !base.has(element)));
-  const removed = sets.flatMap((base) => [...base]).filter((element) => !elements.has(element));
-  return [new FieldOperator('add', added), new FieldOperator('remove', removed)];
+function isSetOfElements(value: unknown): value is Set<unknown> {
+  return classOf(value) === 'Set' && [...(value as Set<unknown>)].every(isElement);
 }

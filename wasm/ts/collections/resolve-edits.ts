@@ -5,14 +5,17 @@ import { asFile, filesIn } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
 import { FieldOperator } from '../rows/operators.js';
 import { type Fields, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
-import { applyEdit, type Edit, toEdit } from './edit.js';
+import { applyEdit, type Edit, startOfForm, toEdit } from './edit.js';
 import { toItemEdits } from './item-edits.js';
 
 /** Returns the row as it is shown, and after the edits: before and after the validator. */
 export function checkEdits(method: string, format: RowFormat, cell: RowCell | undefined, edits: readonly Edit[]) {
   const shown = cell ? format.unchangedFieldsOf(cell) : format.definition.withDefaults(NO_FIELDS);
   const results = new Map(edits.map(({ name }) => [name, own(shown, name)]));
-  for (const edit of edits) results.set(edit.name, applyEdit(results.get(edit.name), edit));
+  for (const edit of edits) {
+    const before = results.get(edit.name);
+    results.set(edit.name, applyEdit(before === undefined ? startOfForm(edit) : before, edit));
+  }
   const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
   const input = format.definition.withDefaults(Object.fromEntries(present));
   const changed = [...results.keys()].filter((name) => !cell || !areEqual(results.get(name), own(shown, name)));

@@ -37,7 +37,7 @@ import type { Table } from '../views/table.js';
 import type { Editors } from '../writes/editors.js';
 import { postpone } from '../writes/postponed.js';
 import type { Access, Write } from '../writes/writer.js';
-import { applyEdit, type Edit, toEdit } from './edit.js';
+import { applyEdit, type Edit, startOfForm, toEdit } from './edit.js';
 import { changedFields } from './form.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
 
@@ -268,7 +268,7 @@ export class RowWrites {
    * transforms a value, and whether a form can write it item by item.
    */
   dependsOnValues(edits: readonly Edit[]): boolean {
-    return Boolean(this.#definition.validator || edits[0]?.origin?.bases?.size);
+    return Boolean(this.#definition.validator || edits[0]?.origin?.items?.size);
   }
 
   /**
@@ -378,7 +378,7 @@ export class RowWrites {
       const { name, kind, bytes, isConfirmed, origin } = edit;
       const field = isRecord(name) ? name : this.#definition.storedName('update', name);
       const version = origin ? (versionOf(origin.opened, field) ?? '') : seen && versionOf(seen, field);
-      const start = this.#startOf(name, field, seen ?? shown, kind);
+      const start = this.#startOf(edit, field, seen ?? shown);
       // A form's `add` and `remove` of one set follow each other.
       const earlier = results.at(-1);
       const result =
@@ -411,14 +411,15 @@ export class RowWrites {
    * Returns the value that a missing field shows: one that `upgrade` or the schema adds, or its
    * default.
    */
-  #startOf(name: string, field: string, cell: RowCell | undefined, kind: Edit['kind']) {
+  #startOf(edit: Edit, field: string, cell: RowCell | undefined) {
+    const { name, kind } = edit;
     const isComputed =
       kind !== 'set' &&
       cell &&
       cell.problem === undefined &&
       !Object.hasOwn(cell.values, field) &&
       (this.#definition.validator || this.#definition.upgrades.has(name));
-    const value = isComputed ? own(this.#format.looseRowOf(cell), name) : undefined;
+    const value = startOfForm(edit) ?? (isComputed ? own(this.#format.looseRowOf(cell), name) : undefined);
     if (value === undefined) return this.#definition.defaults.get(name);
     // The files of a converted object are written as properties; see `resolveEdits`.
     const hasFiles = kind === 'assign' && filesIn(value).length > 0;

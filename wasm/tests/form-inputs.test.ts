@@ -1,0 +1,164 @@
+/** An untouched input is no change, whenever the change of another member arrives. */
+import { type Collection, confirmed, defineCollection, increment, typed } from '@gossipstore/core';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { fieldsOf, skipTime } from './cards.js';
+import { meet, member, withRows } from './store.js';
+
+const NOON = new Date(2027, 0, 5, 12, 34, 56, 789);
+const EMPTY_FILE = new File([], '', { type: 'application/octet-stream' });
+const ADDRESS = { city: 'Bonn', zip: '53111' };
+
+const UNTOUCHED: [name: string, stored: unknown, input: unknown][] = [
+  ['a text input of a missing field', undefined, ''],
+  ['a checkbox of a missing field', undefined, false],
+  ['`valueAsNumber` of a missing field', undefined, Number.NaN],
+  ['`valueAsDate` of a missing field', undefined, null],
+  ['a parsed date of a missing field', undefined, new Date('')],
+  ['checkboxes of a missing set', undefined, new Set()],
+  ['a select of a missing array', undefined, []],
+  ['the inputs of a missing object', undefined, { city: '', isHome: false }],
+  ['a text input of `null`', null, ''],
+  ['the inputs of `null`', null, { city: '' }],
+  ['a file input', 'any value', EMPTY_FILE],
+  ['a text input of line breaks', 'Lunch\r\nfor two\n', 'Lunchfor two'],
+  ['a textarea of CRLF', 'Lunch\r\nfor two\r', 'Lunch\nfor two\n'],
+  ['a submitted textarea', 'Lunch\nfor two', 'Lunch\r\nfor two'],
+  ['a date input in UTC', NOON, new Date(NOON.toISOString().slice(0, 10))],
+  ['a date input in local time', NOON, new Date(2027, 0, 5)],
+  ['an input of minutes', NOON, new Date(2027, 0, 5, 12, 34)],
+  ['an input of seconds', NOON, new Date(2027, 0, 5, 12, 34, 56)],
+  ['the inputs of an object', { city: 'Bonn\n' }, { city: 'Bonn', zip: '' }],
+  ['the inputs of an array', [{ text: 'a\n' }], [{ text: 'a', isDone: false }]],
+];
+
+const CHANGED: typeof UNTOUCHED = [
+  ['a cleared text', 'Lunch', ''],
+  ['a cleared checkbox', true, false],
+  ['the answer "no"', null, false],
+  ['0 for a missing field', undefined, 0],
+  ['0 for `null`', null, 0],
+  ['a new line break', 'ab', 'a\nb'],
+  ['one line break less', 'a\nb\nc', 'a\nbc'],
+  ['the day before', NOON, new Date(2027, 0, 4)],
+  ['a cleared set', new Set(['a']), new Set()],
+  ['a removed property', { isHome: false }, {}],
+  ['one input of a missing object', undefined, { city: 'Bonn', zip: '' }],
+  ['one input of `null`', null, { city: 'Bonn', zip: '' }],
+];
+
+async function alone(field: unknown) {
+  const rows = (await member()).collection('rows');
+  await rows.insert({ id: 'r', field });
+  return { form: rows.form((await rows.get('r')) as never), read: async () => (await rows.get('r'))?.field };
+}
+
+it.each(UNTOUCHED)('%s is not saved while it is untouched', async (_, stored, field) => {
+  const { form, read } = await alone(stored);
+  await Promise.all([form.save({ field, other: 1 }), form.save({ field, other: 2 })]);
+  expect(await read()).toEqual(stored);
+});
+
+it.each(CHANGED)('%s is saved', async (_, stored, field) => {
+  const { form, read } = await alone(stored);
+  await form.save({ field });
+  expect(await read()).toEqual(field);
+});
+
+it.each([
+  [undefined, 'a\n', 'a'],
+  [undefined, 'a', ''],
+  [undefined, true, false],
+  [undefined, 0, undefined],
+  [undefined, { city: 'Bonn', zip: '' }, { city: '', zip: '1' }],
+])('a later save compares exactly: %j, %j, %j', async (stored, first, second) => {
+  const { form, read } = await alone(stored);
+  for (const field of [first, second]) await form.save({ field });
+  expect(await read()).toEqual(second);
+});
+
+it('saves an empty value that is confirmed', async () => {
+  const { form, read } = await alone(undefined);
+  await form.save({ field: confirmed(false) });
+  expect(await read()).toBe(false);
+});
+
+it('saves a file in an object that was missing', async () => {
+  const { form, read } = await alone(undefined);
+  await form.save({ field: { caption: '', front: new Blob(['a']), back: EMPTY_FILE } });
+  expect(await read()).toEqual({ caption: '', front: expect.objectContaining({ size: 1 }) });
+});
+
+it.each([
+  ['a select that lacks the option', 'gone', 'first', 'first', 'gone'],
+  ['a rounded number', 1.234, 1.2, 1.2, 1.234],
+  ['an empty number input', undefined, 0, 0, undefined],
+  ['a deleted line break', 'a\nb', 'a\nb', 'ab', 'ab'],
+  ['the answer "no"', undefined, undefined, false, false],
+  ['checkboxes for some elements', new Set(['a', 'z']), new Set(['a']), new Set(['b']), new Set(['b', 'z'])],
+  [
+    'a preset property',
+    undefined,
+    { city: '', land: 'PT' },
+    { city: 'Faro', land: 'PT' },
+    { city: 'Faro', land: 'PT' },
+  ],
+])('compares with the first values of `initialize`: %s', async (_, stored, initial, field, expected) => {
+  const { form, read } = await alone(stored);
+  form.initialize({ field: initial });
+  form.initialize({ field });
+  await form.save({ field });
+  expect(await read()).toEqual(expected);
+});
+
+describe.each([
+  { arrives: 'before', hasView: false },
+  { arrives: 'before', hasView: true },
+  { arrives: 'after', hasView: false },
+  { arrives: 'after', hasView: true },
+])('another save arrives $arrives this one, with a view: $hasView', ({ arrives, hasView }) => {
+  const SCHEMA = z.object({
+    title: z.string().optional(),
+    cents: z.number().optional(),
+    tags: z.set(z.string()).optional(),
+    address: z.object({ city: z.string(), zip: z.string() }).nullish(),
+  });
+
+  /** Ben and then Ada save forms of one row. Returns its fields, and the values of its conflicts. */
+  async function saveBoth(row: object, bens: object, adas: object) {
+    const [ada, ben] = [await member(), await member()];
+    const mine = (await withRows(ada, defineCollection(SCHEMA))).rows as unknown as Collection;
+    const theirs = (await withRows(ben, defineCollection(typed()))).rows as unknown as Collection;
+    await mine.insert({ id: 'r', ...row });
+    await meet(ada, ben);
+    if (hasView) await mine.view().ready.then(() => mine.view().subscribe(() => {}));
+    const form = mine.form((await mine.get('r')) as never);
+    await theirs.form((await theirs.get('r')) as never).save(bens as never);
+    if (arrives === 'before') await meet(ada, ben);
+    await skipTime();
+    await form.save(adas as never);
+    await meet(ada, ben);
+    const result = await mine.get('r');
+    const conflicts = Object.entries(result?.conflicts ?? {}).map(([name, all]) => [name, all?.map((v) => v.value)]);
+    return [fieldsOf(result), Object.fromEntries(conflicts)];
+  }
+
+  it.each([
+    ['a missing text', {}, { title: 'No nuts!' }, { title: '' }, { title: 'No nuts!' }],
+    ['a missing number', {}, { cents: 5 }, { cents: 0 }, { cents: 5 }],
+    ['a missing counter', {}, { cents: increment(5) }, { cents: 0 }, { cents: 5 }],
+    ['a missing fraction', {}, { cents: 0.5 }, { cents: 0 }, { cents: 0.5 }],
+    ['a line break', { title: 'Lunch\n' }, { title: 'Dinner' }, { title: 'Lunch' }, { title: 'Dinner' }],
+    ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],
+    ['a removed set', { tags: new Set('a') }, { tags: undefined }, { tags: new Set('ab') }, { tags: new Set('b') }],
+    [
+      'a missing object',
+      {},
+      { address: { ...ADDRESS, city: '' } },
+      { address: { ...ADDRESS, zip: '' } },
+      { address: ADDRESS },
+    ],
+  ])('%s merges without a conflict', async (_, row, bens, adas, expected) => {
+    expect(await saveBoth(row, bens, adas)).toEqual([expected, {}]);
+  });
+});
