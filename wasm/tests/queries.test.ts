@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { defineCollection, increment, type Query, typed } from '@gossipstore/core';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Environment } from '../ts/basics/platform/environment.js';
 import { decodeValue } from '../ts/data/codec/codec.js';
 import { sortKey } from '../ts/queries/sort-key.js';
 import { type Card, engineOf, person, two } from './cards.js';
@@ -400,4 +401,28 @@ it('follows thousands of views of keys', async () => {
   await Promise.all(views.map(({ ready }) => ready));
   await store.setMany(views.map((_, n) => [`key ${n};`, n]));
   expect(views.map(({ current }) => current)).toEqual(views.map((_, n) => n));
+});
+
+it('sorts a later row of another device after a large batch', async () => {
+  const [ada, ben] = [await member(), await member()];
+  using clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+  const batch = await ada.collection('rows').insertMany(Array.from({ length: 2_000 }, () => ({})));
+  clock.mockReturnValue(Date.now() + 1);
+  const { id } = await ben.collection('rows').insert({});
+  expect([...new Set([id, ...batch])].sort()).toEqual([...batch, id]);
+  expect(new Set(batch.map((id) => id.slice(0, 10))).size).toBe(1);
+});
+
+it.each([0, 0.999_999])('makes ids that follow the clock, from the random number %d', (random) => {
+  let now = 4_000_000_000_000;
+  const environment = new Environment(
+    () => now,
+    () => random,
+  );
+  const early = Array.from({ length: 40 }, () => environment.newId());
+  expect([...new Set(early)].sort()).toEqual(early);
+  expect(new Set(early.map((id) => id.slice(0, 10)))).toEqual(new Set(['03MD998G00']));
+  // The clock was a year ahead, and is corrected.
+  now -= 365 * 86_400_000;
+  expect(environment.newId() < (early[0] as string)).toBe(true);
 });

@@ -2,12 +2,12 @@
 
 /** The digits of ids, in the order of their characters. */
 const DIGITS = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
-const DIGIT_BITS = 5;
+const BASE = 32;
 
 /** Enough for 48 bits of milliseconds, until the year 10889. */
 const TIME_DIGITS = 10;
 
-/** 60 random bits: two devices that insert a row in the same millisecond get different ids. */
+/** 59 random bits: two devices that insert rows in the same millisecond get different ids. */
 const RANDOM_DIGITS = 12;
 
 export class Environment {
@@ -15,7 +15,9 @@ export class Environment {
   /** Returns a number from 0 to below 1. */
   readonly random: () => number;
   #timeOfTurn: number | undefined;
-  #timeOfLastId = 0;
+  #timeOfLastId = -1;
+  /** The digits of the last id. */
+  readonly #digits = new Uint8Array(TIME_DIGITS + RANDOM_DIGITS);
 
   constructor(now: () => number, random: () => number) {
     this.now = now;
@@ -33,19 +35,25 @@ export class Environment {
   }
 
   /**
-   * Returns a new id: letters and digits that sort after those of earlier ids, by this tab and, as
-   * far as the clocks agree, by others. It is made like a ULID, which `crypto.randomUUID` is no
+   * Returns a new id: letters and digits that sort by the clock, and within a millisecond by the
+   * order of the calls. It is made like a monotonic ULID, which `crypto.randomUUID` is no
    * substitute for: that is missing in pages without TLS.
    */
   newId(): string {
-    this.#timeOfLastId = Math.max(this.now(), this.#timeOfLastId + 1);
-    let time = this.#timeOfLastId;
-    let id = '';
-    for (let i = 0; i < TIME_DIGITS; i += 1) {
-      id = DIGITS.charAt(time % 2 ** DIGIT_BITS) + id;
-      time = Math.floor(time / 2 ** DIGIT_BITS);
+    const digits = this.#digits;
+    const time = Math.floor(this.now());
+    if (time === this.#timeOfLastId) {
+      const at = digits.findLastIndex((digit) => digit < BASE - 1);
+      digits.fill((digits[at] as number) + 1, at).fill(0, at + 1);
+    } else {
+      for (let i = 0; i < TIME_DIGITS; i += 1) digits[i] = (time / BASE ** (TIME_DIGITS - 1 - i)) % BASE;
+      // The highest random bit stays 0, so that counting up never carries into the time.
+      digits[TIME_DIGITS] = (this.random() * BASE) / 2;
+      for (let i = 1; i < RANDOM_DIGITS; i += 1) digits[TIME_DIGITS + i] = this.random() * BASE;
+      this.#timeOfLastId = time;
     }
-    for (let i = 0; i < RANDOM_DIGITS; i += 1) id += DIGITS.charAt(this.random() * 2 ** DIGIT_BITS);
+    let id = '';
+    for (const digit of digits) id += DIGITS.charAt(digit);
     return id;
   }
 }
