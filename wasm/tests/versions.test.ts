@@ -4,7 +4,7 @@ import { createNetwork } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf } from './cards.js';
-import { member, withRows } from './store.js';
+import { meet, member, withRows } from './store.js';
 
 const OLD = defineCollection(typed<{ title: string; tag: string }>());
 const NEW = defineCollection(typed<{ title: string; tags: Set<string> }>(), {
@@ -55,6 +55,74 @@ it('an old version learns of a row that its view does not select', async () => {
   await adas.insert({ title: 'Salad', tags: new Set(['food']) });
   await network.settle();
   expect(ben.status.outdated).toBe(true);
+});
+
+const tags = new Set(['food']);
+type NewRows = Awaited<ReturnType<typeof withRows<typeof NEW.$row, { title: string; tags?: Set<string> }>>>;
+
+it.each<[string, (app: NewRows) => Promise<unknown>]>([
+  ['an update', ({ rows }) => rows.update('a', { tags })],
+  ['an operator', ({ rows }) => rows.update('a', { tags: add('x') })],
+  ['an insert', ({ rows }) => rows.insert({ title: 'Salad' })],
+  ['an upsert', ({ rows }) => rows.upsert('b', { title: 'Salad' })],
+  ['a batch', ({ rows }) => rows.insertMany([{ title: 'Salad' }])],
+  ['a transaction', ({ store }) => store.transaction((tx) => void tx.collection('rows').insert({ title: 'Salad' }))],
+  ['an insert before `close`', ({ store, rows }) => Promise.all([rows.insert({ title: 'Salad' }), store.close()])],
+  [
+    'an insert after an undone one',
+    async ({ store, rows }) => {
+      await rows.insert({ title: 'Stew' });
+      await store.undo();
+      await rows.insert({ title: 'Salad' });
+    },
+  ],
+])('an old script that reads nothing is outdated after %s of the new version', async (_, write) => {
+  const ada = await member();
+  await ada.collection('rows').insert({ id: 'a', title: 'Soup', tag: 'soup' });
+  const script = await member({ schema: defineSchema({ collections: { rows: OLD } }) });
+  const other = await member({ schema: defineSchema({ collections: { other: OLD } }) });
+  const app = await withRows(ada, NEW);
+  await app.rows.find();
+  await meet(ada, script);
+  expect(script.status.outdated).toBe(false);
+  await write(app);
+  for (const store of [script, other]) await meet(ada, store);
+  expect([script, other, app.store].map(({ status }) => status.outdated)).toEqual([true, false, false]);
+});
+
+it('an old version counts no row that it leaves out, also as its first call', async () => {
+  const ada = await member();
+  await (await withRows(ada, NEW)).rows.insert({ title: 'Salad' });
+  const { store, rows } = await withRows(ada, OLD);
+  expect([await rows.count(), store.status.outdated]).toEqual([0, true]);
+});
+
+it('counts no row whose upgrade throws', async () => {
+  const ada = await member();
+  await ada.collection('rows').insertMany([{ tag: 'food' }, { tag: null }]);
+  const upgrade = { tags: { tag: (tag: string) => new Set([tag.toLowerCase()]) } };
+  const { rows } = await withRows(ada, defineCollection(typed<{ tags: Set<string> }>(), { upgrade }));
+  expect([await rows.count(), (await rows.find()).length]).toEqual([1, 1]);
+});
+
+it('an import tells the old version', async () => {
+  const ada = await member();
+  await (await withRows(ada, NEW)).rows.insert({ title: 'Salad' });
+  const { store, rows } = await withRows(await member(), OLD);
+  await store.import(await ada.export());
+  expect([await rows.count(), store.status.outdated]).toEqual([0, true]);
+});
+
+it('a writer that reads an upgrade which is not listed tells the old version', async () => {
+  const ada = await member();
+  await (await withRows(ada, NEW)).rows.insert({ title: 'Salad' });
+  // Like data of an earlier release, a restore brings no metadata.
+  const ben = await member();
+  await ben.restore(await ada.export());
+  await (await withRows(ben, NEW)).rows.find();
+  const script = await member({ schema: defineSchema({ collections: { rows: OLD } }) });
+  await meet(ben, script);
+  expect(script.status.outdated).toBe(true);
 });
 
 it('concurrent operators merge in a row that the new version has inserted', async () => {

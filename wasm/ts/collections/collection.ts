@@ -275,9 +275,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
-   * Returns the number of rows of a query. With a `filter`, a validator or a condition that no
-   * index covers, it reads all of them. Until `status.outdated` is set, it may include rows that
-   * only a newer version can show.
+   * Returns the number of rows of a query. With a `filter`, a validator, an `upgrade` of any
+   * version or a condition that no index covers, it reads all of them.
    */
   count(query?: Query<T>): Promise<number> {
     return this.#reads.count(query as never);

@@ -2,9 +2,9 @@
 import { invalidOptions } from '../basics/check.js';
 import { CollectionDefinition, checkCollectionName } from '../definitions/collection-definition.js';
 import { RowFormat } from '../definitions/row-format.js';
+import { type UpgradesStore, UsedUpgrades } from '../definitions/used-upgrades.js';
 import type { DocumentFormat } from '../documents/document-format.js';
 import type { RowQueryRequest } from '../gossipstore.js';
-import type { StatusTracker } from '../hosts/requests/status-tracker.js';
 import { indexRequest } from '../queries/query.js';
 import { sourceCells } from '../rows/copies.js';
 import type { Row } from '../rows/row.js';
@@ -13,6 +13,7 @@ import { Collection, type CollectionStore } from './collection.js';
 import type { SchemaDefinition } from './schema.js';
 
 export class Collections {
+  readonly usedUpgrades: UsedUpgrades;
   readonly #store: CollectionStore;
   /** `undefined` if collections are untyped. */
   readonly #declared: SchemaDefinition['collections'];
@@ -22,9 +23,10 @@ export class Collections {
   /** The requests that build the declared indexes. */
   readonly #indexes: RowQueryRequest[] = [];
 
-  constructor(store: CollectionStore, { collections }: SchemaDefinition) {
+  constructor(store: CollectionStore & UpgradesStore, { collections }: SchemaDefinition) {
     this.#store = store;
     this.#declared = collections;
+    this.usedUpgrades = new UsedUpgrades(store, collections);
   }
 
   get(name: string): Collection {
@@ -82,12 +84,17 @@ export class Collections {
       this.#indexes.push(request);
       this.#build(request);
     }
-    return new Collection(name, this.#format(name, definition, this.#store.status), this.#store);
+    void this.usedUpgrades.follow();
+    return new Collection(name, this.#format(name, definition, this.usedUpgrades), this.#store);
   }
 
-  #format(name: string, definition: CollectionDefinition, status?: StatusTracker): RowFormat {
+  #format(name: string, definition: CollectionDefinition, usedUpgrades?: UsedUpgrades): RowFormat {
     const { documents, views } = this.#store;
-    return new RowFormat(name, definition, { documents, status, reportError: (error) => views.reportError(error) });
+    return new RowFormat(name, definition, {
+      documents,
+      usedUpgrades,
+      reportError: (error) => views.reportError(error),
+    });
   }
 
   #build(request: RowQueryRequest): void {

@@ -176,6 +176,7 @@ export class RowWrites {
     { ttl, ifMissing = false }: InsertOptions,
   ): RowWrite {
     const bytes = encodeValue(values, FILE_DEPTH_OF_PROPERTY);
+    this.#format.beforeWrite(Object.keys(values));
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
     const operation = (updates: readonly (readonly Uint8Array[])[]): WriteOperation => {
       const named = documents.flatMap(([name], i) =>
@@ -321,6 +322,7 @@ export class RowWrites {
     base?: () => RowCell | undefined,
     hasSuperseded = false,
   ): RowWrite {
+    this.#format.beforeWrite(edits.map(({ name }) => name));
     const orNew = (cell: RowCell | undefined, time: number) =>
       cell ?? (method === 'upsert' ? newCell(id, NO_FIELDS, time, this.#me) : undefined);
     const patch = (results: readonly Result[], time: number) => (before: RowCell | undefined) => {

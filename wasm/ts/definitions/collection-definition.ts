@@ -82,6 +82,11 @@ export class CollectionDefinition {
     return this.#names.get(stored) ?? (this.#storedNames.has(stored) ? undefined : stored);
   }
 
+  /** Returns whether one of the upgrades writes this record, or has written it in its time. */
+  knows(record: string): boolean {
+    return [...this.upgrades.values()].some((upgrade) => upgrade.knows(record));
+  }
+
   /** Returns the fields that rows show, by the names of the application. */
   renamed<V>(fields: Fields<V>): Fields<V> {
     const isPlain = this.#names.size + this.#successors.size === 0;

@@ -6,7 +6,6 @@ import { areEqual } from '../data/codec/equal.js';
 import { filesIn } from '../data/values/attachments.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import type { Documents } from '../documents/documents.js';
-import type { StatusTracker } from '../hosts/requests/status-tracker.js';
 import type { Sibling } from '../keys/siblings.js';
 import { sourceCells } from '../rows/copies.js';
 import type { RowInfo } from '../rows/row.js';
@@ -14,6 +13,7 @@ import { type Fields, freeze, NO_FIELDS, own, type RowCell } from '../rows/row-c
 import { validate, withMissing, withTypes } from '../rows/validation.js';
 import type { CollectionDefinition } from './collection-definition.js';
 import { fieldsOfRecord, isRecord } from './upgrade.js';
+import type { UsedUpgrades } from './used-upgrades.js';
 
 /**
  * Each value of a conflict is checked with the whole row. Beyond so many fields in all, values
@@ -36,10 +36,8 @@ interface CheckedConflicts {
 export interface FormatStore {
   readonly documents: Documents;
   reportError(error: unknown): void;
-  /**
-   * Learns of a row with an upgrade that the definition lacks. Absent for stored rows as they are.
-   */
-  readonly status?: StatusTracker | undefined;
+  /** Absent for stored rows as they are. */
+  readonly usedUpgrades?: UsedUpgrades | undefined;
 }
 
 export class RowFormat {
@@ -58,12 +56,14 @@ export class RowFormat {
 
   /** Whether rows are shown as they are stored, as for an inspector. */
   get isRaw(): boolean {
-    return this.#store.status === undefined;
+    return this.#store.usedUpgrades === undefined;
   }
 
-  /** Whether rows may be left out, so that the engine cannot count them. */
+  /** Whether rows may be left out, so that the engine cannot count them. See `#tryRow`. */
   get mayLeaveOut(): boolean {
-    return this.definition.validator !== undefined || this.#store.status?.current.outdated === true;
+    const { validator, upgrades } = this.definition;
+    const isOutdated = this.#store.usedUpgrades?.isOutdated(this.#owner.collection);
+    return Boolean(validator || upgrades.size > 0 || isOutdated || this.hasLeftOut);
   }
 
   /** Whether a row has been left out. One that a view lacks may then exist. */
@@ -71,9 +71,14 @@ export class RowFormat {
     return this.#reportedIds.size > 0;
   }
 
-  /** Sets `status.outdated` if a newer version has written a row. */
-  noticeVersion(cell: RowCell): void {
-    if (this.#unknownRecords(cell).length > 0) this.#store.status?.markOutdated();
+  /** Brings `mayLeaveOut` up to date with the engine. */
+  async refresh(): Promise<void> {
+    await this.#store.usedUpgrades?.refresh();
+  }
+
+  /** Lists the upgrades of the stored fields that are about to be written. */
+  beforeWrite(fields: readonly string[]): void {
+    for (const field of fields) if (isRecord(field)) this.#store.usedUpgrades?.add(this.#owner.collection, field);
   }
 
   /** Returns the application's row, or `undefined` if it is left out. That is reported. */
@@ -232,7 +237,8 @@ export class RowFormat {
     let values = this.definition.renamed(cell.values);
     let conflicts = this.definition.renamed(cell.conflicts);
     if (values === cell.values) return { values, conflicts };
-    this.noticeVersion(cell);
+    for (const field in cell.values)
+      if (isRecord(field)) this.#store.usedUpgrades?.onFound(this.#owner.collection, field);
     for (const [name, upgrade] of upgrades) {
       const siblings = upgrade.valuesIn(cell, (cause) => {
         const message = `an old value of the row ${cell.id} of ${this.#owner.collection} is not shown, because \`upgrade.${name}\` has thrown ${cause}`;
@@ -245,8 +251,7 @@ export class RowFormat {
   }
 
   #unknownRecords({ values }: RowCell): string[] {
-    const isKnown = (record: string) => [...this.definition.upgrades.values()].some((upgrade) => upgrade.knows(record));
-    return Object.keys(values).filter((field) => isRecord(field) && !isKnown(field));
+    return Object.keys(values).filter((field) => isRecord(field) && !this.definition.knows(field));
   }
 
   #hiddenFields(cell: RowCell): Fields {
@@ -268,7 +273,7 @@ export class RowFormat {
     });
   }
 
-  /** Returns the row, or why it is left out. */
+  /** Returns the row, or why it is left out. `mayLeaveOut` must be true for each reason. */
   #tryRow(cell: RowCell): object | string {
     if (cell.problem !== undefined) return cell.problem;
     const { validator } = this.definition;

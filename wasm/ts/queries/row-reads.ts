@@ -67,7 +67,7 @@ export class RowReads {
     this.#views = views;
     this.#files = files;
     this.#onRead = onRead;
-    this.table = new Table(rowCells(collection, format, files), views);
+    this.table = new Table(rowCells(collection, files), views);
   }
 
   async get(id: string): Promise<object | undefined> {
@@ -109,14 +109,17 @@ export class RowReads {
 
   async count(options: Query<Fields> | undefined): Promise<number> {
     const query = this.#query('count', checkOptions('count', options, QUERY_OPTIONS));
-    if (query.isFiltered || this.#format.mayLeaveOut) {
+    return this.#scheduler.read(async () => {
+      if (!query.isFiltered && !this.#format.mayLeaveOut) {
+        const { count } = await this.#scheduler.callNow({ call: 'query', ...query.request('count', 0) });
+        // The counted rows may be of a newer version, of which no event has told yet.
+        await this.#format.refresh();
+        if (!this.#format.mayLeaveOut) return Math.min(count, query.limit);
+      }
       const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
-      return (await this.#read((size, after) => query.request('rows', size, after), query.limit, isSelected)).length;
-    }
-    const { count } = await this.#scheduler.read(() =>
-      this.#scheduler.callNow({ call: 'query', ...query.request('count', 0) }),
-    );
-    return Math.min(count, query.limit);
+      const requestOf: RequestOf = (size, after) => query.request('rows', size, after);
+      return (await this.#readPages(requestOf, query.limit, isSelected)).items.length;
+    });
   }
 
   async conflicts(): Promise<RowConflict<Fields>[]> {
@@ -274,18 +277,13 @@ export class RowReads {
   }
 }
 
-function rowCells(collection: string, format: RowFormat, files: FileSource): CellType<RowCell> {
+function rowCells(collection: string, files: FileSource): CellType<RowCell> {
   return {
     changesIn({ collections }) {
       const changes = collections.find((changes) => changes.collection === collection);
       if (changes?.isIncomplete) return undefined;
       const cells = new Map<string, RowCell | undefined>(changes?.removed.map((id) => [id, undefined]));
-      for (const row of changes?.rows ?? []) {
-        const cell = toCell(row, files);
-        // Also a row that no view selects: a condition on a replaced field misses all new rows.
-        format.noticeVersion(cell);
-        cells.set(row.id, cell);
-      }
+      for (const row of changes?.rows ?? []) cells.set(row.id, toCell(row, files));
       return cells;
     },
     reuse,

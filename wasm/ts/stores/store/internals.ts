@@ -103,7 +103,15 @@ export function assemble(
     nameOf: (member) => target.members.get(member)?.name,
   });
   const collections = new Collections(
-    { ...base, writer, updates, documents, transactions, onHostEvent: (listener) => void host.subscribe(listener) },
+    {
+      ...base,
+      writer,
+      updates,
+      documents,
+      transactions,
+      watched,
+      onHostEvent: (listener) => void host.subscribe(listener),
+    },
     definition,
   );
   const isShared = state.status.storage.kind === 'indexeddb';

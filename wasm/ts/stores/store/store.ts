@@ -502,7 +502,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * `pending`. It may resolve while `status.partial` is set, if nobody in reach has the rest.
    */
   async synced(options?: SyncedOptions): Promise<void> {
-    const { pending, simulation, scheduler, statusSource, views, writer, documents } = this.internals;
+    const { pending, simulation, scheduler, statusSource, views, writer, documents, collections } = this.internals;
     const checked = checkSynced(options);
     await pending.allSettled(checked.signal);
     await documents.save();
@@ -510,7 +510,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     if (simulation) await scheduler.call({ call: 'status' });
     const synced = untilSynced(checked, statusSource);
     await (simulation?.run(synced) ?? synced);
-    await documents.refresh();
+    await Promise.all([documents.refresh(), collections.usedUpgrades.refresh()]);
     if (views.isEmpty) return;
     // The reply to an empty transaction has the revision that includes the received changes.
     await writer.commit({ writes: [], reads: {} });
