@@ -80,7 +80,8 @@ function incremented(name: string, value: unknown, amount: number): number {
   if (!Number.isSafeInteger(value)) {
     throw new GossipStoreError('NotACounter', `the field "${name}" holds no integer; set it to one first`);
   }
-  const sum = (value as number) + amount;
+  // The engine writes nothing for 0, so -0 stays.
+  const sum = (value as number) + (amount || -0);
   if (Number.isSafeInteger(sum)) return sum;
   throw new GossipStoreError('TooLarge', `the field "${name}" would be beyond 2^53; set it to a smaller number`);
 }
