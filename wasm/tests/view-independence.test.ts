@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { defineCollection, increment } from '@gossipstore/core';
+import { defineCollection, increment, typed } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
@@ -200,4 +200,18 @@ it('shows the present row in a new view, if the last one was collected during a 
   expect(await written).toEqual(['InvalidFile']);
   await sync();
   expect((await view.ready)?.title).toBe('new');
+});
+
+it('a view shows no guess about the upsert of a row that it does not know', async () => {
+  const definition = defineCollection(typed<{ title: string; done: boolean }>(), { defaults: { done: false } });
+  const { rows } = await withRows(await member(), definition);
+  await rows.insert({ id: 'done', title: 'a', done: true });
+  const view = rows.view({ where: { done: false } });
+  await view.ready;
+  const shown = new Set<string>();
+  view.subscribe(() => view.current.map(({ id }) => shown.add(id)));
+  const upserted = ['done', 'new'].map((id) => rows.upsert(id, { title: 'b' }));
+  expect(view.current).toEqual([]);
+  await Promise.all(upserted);
+  expect([...shown]).toEqual(['new']);
 });

@@ -41,10 +41,10 @@ import {
   type RowWrite,
   RowWrites,
   toInserted,
-  type UpdateMethod,
   upsertMethod,
 } from './row-writes.js';
 import { type Change, TransactionCollection, toChange } from './transaction-collection.js';
+import type { UpdateMethod } from './update-plan.js';
 
 /** Which rows a view has. */
 export interface ViewQuery<T> extends Query<T> {
@@ -141,7 +141,10 @@ export class Collection<T = Record<string, unknown>, New = T> {
     await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
   }
 
-  /** As `update`, but creates the row if it does not exist. */
+  /**
+   * As `update`, but creates the row if it does not exist. If no view can tell whether it does,
+   * views show the result when it is stored.
+   */
   upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void> {
     return trackCopy(async (notice) => {
       notice(fields);
@@ -399,44 +402,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
     const readFirst = () => this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
-    return typeof change === 'function' ? readFirst() : this.#write(method, id, change, readFirst);
-  }
-
-  #write(method: UpdateMethod, id: string, change: readonly Edit[], readFirst: () => Promise<void>): Promise<void> {
-    const { writer } = this.#store;
-    const edits = this.#checkedNow(method, id, change);
-    if (!edits) return readFirst();
-    const { write } = this.#writes.update(method, id, edits);
-    // If the views may be behind, they only show their guess, and the stored row decides.
-    const isGuess = this.#writes.dependsOnValues(change) && this.#mayLag(this.#reads.table.seen(id));
-    return isGuess ? writer.preview(write, readFirst) : writer.write(write);
-  }
-
-  /**
-   * Returns whether earlier calls may leave a row in another state than the views show. An insert
-   * that the engine has not confirmed may find its id taken, and a waiting call is not shown yet.
-   */
-  #mayLag(cell: RowCell | undefined): boolean {
-    return cell?.version === undefined || this.#store.scheduler.isBusy;
-  }
-
-  /** Returns the edits to write at once, or `undefined` if the row has to be read first. */
-  #checkedNow(method: UpdateMethod, id: string, edits: readonly Edit[]): readonly Edit[] | undefined {
-    if (!this.#writes.needsRow(method, edits)) return edits;
-    const cell = this.#reads.table.seen(id);
-    if (!cell) return undefined;
-    try {
-      const resolved = this.#writes.resolve(method, id, cell, edits, true);
-      // An earlier call that views do not show yet may have written a field that seems converted.
-      const isKept = ({ name, kind }: Edit) =>
-        !this.#format.definition.upgrades.has(name) ||
-        resolved.some((edit) => edit.name === name && edit.kind === kind);
-      return edits.every(isKept) ? resolved : undefined;
-    } catch (error) {
-      // An earlier call that views do not show yet may make the change valid.
-      if (this.#mayLag(cell)) return undefined;
-      throw error;
-    }
+    if (typeof change === 'function') return readFirst();
+    const { writer, scheduler } = this.#store;
+    const plan = this.#writes.plan(method, id, change, scheduler.isBusy);
+    if (plan.route === 'readFirst') return readFirst();
+    return plan.route === 'send' ? writer.write(plan.write) : writer.preview(plan.write, readFirst);
   }
 
   #readAndUpdate(

@@ -32,7 +32,9 @@ export function resolveEdits(
   cell: RowCell | undefined,
   given: readonly Edit[],
   isSeen: boolean,
-): Edit[] {
+): readonly Edit[] {
+  // The engine cannot read the row either. It lets an update repair a damaged field.
+  if (cell?.problem !== undefined) return given;
   const edits = cell ? given.flatMap((edit) => toItemEdits(format, cell, edit)) : given;
   const { shown, results, changed, output } = checkEdits(method, format, cell, edits);
   const resolve = (edit: Edit): Edit | Edit[] => {

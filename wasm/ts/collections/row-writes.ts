@@ -11,35 +11,27 @@ import { decodeValue, encodeValue } from '../data/codec/codec.js';
 import { areEqual } from '../data/codec/equal.js';
 import { FILE_DEPTH_OF_PROPERTY } from '../data/codec/format.js';
 import { snapshot } from '../data/codec/snapshot.js';
-import { asFile, filesIn } from '../data/values/attachments.js';
+import { asFile } from '../data/values/attachments.js';
 import { type FileSource, StoredFile } from '../data/values/stored-file.js';
 import { type CollectionDefinition, isName } from '../definitions/collection-definition.js';
 import { fieldsOf, type RowFormat } from '../definitions/row-format.js';
 import { isRecord } from '../definitions/upgrade.js';
 import { DocumentCopy, DocumentHandle } from '../documents/document-handle.js';
-import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
+import type { Limits, WriteOperation } from '../gossipstore.js';
 import { rowKey } from '../hosts/requests/operation.js';
 import { idKey } from '../hosts/requests/row-request.js';
 import { pendingCopies, sourceCells, untilCopied } from '../rows/copies.js';
 import type { Inserted, InsertOptions } from '../rows/row.js';
 import { isRowCopy, RESERVED_FIELDS } from '../rows/row.js';
-import {
-  type Fields,
-  NO_FIELDS,
-  newCell,
-  own,
-  type Result,
-  type RowCell,
-  versionOf,
-  withResults,
-} from '../rows/row-cell.js';
+import { type Fields, NO_FIELDS, newCell, own, type RowCell, withResults } from '../rows/row-cell.js';
 import type { Table } from '../views/table.js';
 import type { Editors } from '../writes/editors.js';
 import { postpone } from '../writes/postponed.js';
 import type { Access, Write } from '../writes/writer.js';
-import { applyEdit, type Edit, startOfForm, toEdit } from './edit.js';
+import { type Edit, toEdit } from './edit.js';
 import { changedFields } from './form.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
+import { type Knowledge, type Planned, planChanges, planUpdate, type UpdateMethod } from './update-plan.js';
 
 /** A write of one row. */
 export interface RowWrite {
@@ -66,8 +58,6 @@ export interface Detached {
   /** The stored fields of the original that the application does not see. */
   readonly hidden?: Fields | undefined;
 }
-
-export type UpdateMethod = 'update' | 'upsert';
 
 /** For how many rows the version is remembered at which a read has shown their conflicts. */
 const READ_VERSIONS_MAX = 10_000;
@@ -257,24 +247,9 @@ export class RowWrites {
     return entries.map(([name, change]) => toEdit(name, change));
   }
 
-  /** Returns whether edits can be made only with the row at hand. */
-  needsRow(method: UpdateMethod, edits: readonly Edit[]): boolean {
-    const { upgrades } = this.#definition;
-    if (this.dependsOnValues(edits) || (method === 'upsert' && upgrades.size > 0)) return true;
-    return edits.some(({ name }) => upgrades.has(name));
-  }
-
   /**
-   * Returns whether the row's values decide what is written: whether a validator accepts or
-   * transforms a value, and whether a form can write it item by item.
-   */
-  dependsOnValues(edits: readonly Edit[]): boolean {
-    return Boolean(this.#definition.validator || edits[0]?.origin?.items?.size);
-  }
-
-  /**
-   * Returns the edits to store for these, for a row that has been read. Throws if the row is
-   * missing, if an edit does not suit its field, or if the result does not fit the schema.
+   * Returns the edits to store for these, for a row that has been read. Throws if an edit does not
+   * suit its field, or if the result does not fit the schema.
    * @param isSeen whether the caller is known to have seen this state, with its conflicts
    */
   resolve(
@@ -284,9 +259,6 @@ export class RowWrites {
     edits: readonly Edit[],
     isSeen: boolean,
   ): readonly Edit[] {
-    if (!cell && method === 'update') throw this.noSuchRow(id);
-    // The engine cannot read the row either. It lets an update repair a damaged field.
-    if (cell?.problem !== undefined) return edits;
     const seenVersion = this.seen(id)?.version ?? this.#readVersions.get(id);
     return resolveEdits(method, this.#format, cell, edits, isSeen || seenVersion === cell?.version);
   }
@@ -310,44 +282,41 @@ export class RowWrites {
     return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored), [], { ifMissing: true }) : undefined;
   }
 
+  /** Plans an update that is no part of a transaction or a batch. */
+  plan(method: UpdateMethod, id: string, edits: readonly Edit[], isBusy: boolean) {
+    const known = this.#knowledge(method, id);
+    const plan = planUpdate(this.#format, method, edits, known, isBusy);
+    if (plan.route === 'readFirst') return plan;
+    this.#format.beforeWrite(plan.edits.map(({ name }) => name));
+    return { route: plan.route, write: this.#toWrite(method, id, plan, known) };
+  }
+
   /**
-   * Returns an update.
-   * @param base returns the row that the caller has seen. Default: the one that subscribers have
+   * Returns an update of a transaction or a batch, which is planned when it is sent.
+   * @param read has the row that the transaction has read. Default: the one that subscribers have
    * @param hasSuperseded whether the caller has called `supersedeEditors` already
    */
   update(
     method: UpdateMethod,
     id: string,
     edits: readonly Edit[],
-    base?: () => RowCell | undefined,
+    read?: Pick<Knowledge, 'seen'>,
     hasSuperseded = false,
   ): RowWrite {
     this.#format.beforeWrite(edits.map(({ name }) => name));
-    const orNew = (cell: RowCell | undefined, time: number) =>
-      cell ?? (method === 'upsert' ? newCell(id, NO_FIELDS, time, this.#me) : undefined);
-    const patch = (results: readonly Result[], time: number) => (before: RowCell | undefined) => {
-      const cell = orNew(before, time);
-      return cell && results.length > 0 ? withResults(cell, results, time, this.#me) : cell;
-    };
     return {
       size: edits.reduce((sum, { name, bytes }) => sum + 2 * id.length + name.length + bytes.length, 0),
-      apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, this.#environment.now())(cell),
-      write: (show, time, receipt): WriteOperation => {
-        const known = show && this.#table.shown(id);
-        const shown = known === 'unknown' ? undefined : known;
-        const { changes, results } = this.#plan(
-          id,
-          edits,
-          show && orNew(shown, time),
-          base ? base() : show && this.#table.seen(id),
-        );
-        const origin = edits[0]?.origin;
-        if (origin) origin.receipt = receipt;
-        if (!hasSuperseded) this.supersedeEditors(id, edits);
-        if (results.length > 0 || method === 'upsert') show?.(this.#table, id, patch(results, time));
-        return method === 'update'
-          ? { update: [this.#collection, id, changes] }
-          : { upsert: [this.#collection, id, changes] };
+      apply: (cell) => {
+        const planned = planChanges(this.#format, edits, { shown: this.#orNew(method, id, cell, 0), seen: cell });
+        return this.#patch(method, id, planned, this.#environment.now())(cell);
+      },
+      write: (show, time, receipt) => {
+        const known = {
+          ...(show ? this.#knowledge(method, id) : { readVersion: this.#readVersions.get(id) }),
+          ...read,
+        };
+        const planned = planChanges(this.#format, edits, known);
+        return this.#toWrite(method, id, planned, known, hasSuperseded)(show, time, receipt);
       },
     };
   }
@@ -369,77 +338,36 @@ export class RowWrites {
     return new GossipStoreError('NoSuchRow', message);
   }
 
-  /**
-   * Returns the changes for the engine, and the resulting values of the fields that differ.
-   * @param shown the row that the results start from, if they are wanted
-   * @param seen the row whose values the changes replace, if the caller has seen one
-   */
-  #plan(id: string, edits: readonly Edit[], shown: RowCell | undefined, seen: RowCell | undefined) {
-    const results: Result[] = [];
-    const changes = edits.map((edit): EncodedChange => {
-      const { name, kind, bytes, isConfirmed, origin } = edit;
-      const field = isRecord(name) ? name : this.#definition.storedName('update', name);
-      const version = origin ? (versionOf(origin.opened, field) ?? '') : seen && versionOf(seen, field);
-      const start = this.#startOf(edit, field, seen ?? shown);
-      // A form's `add` and `remove` of one set follow each other.
-      const earlier = results.at(-1);
-      const result =
-        shown &&
-        this.#resultOf(edit, earlier?.field === field ? earlier.value : own(shown.values, field), start?.value);
-      const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
-      const seenVersion = version ?? this.#readVersions.get(id) ?? '';
-      if (result && (!result.isSame || resolvesConflict)) {
-        // Operators and blind writes go on from the shown value. Of a conflict, only the values
-        // that were read are replaced.
-        const isFromShown = kind !== 'set' || (version === undefined && !resolvesConflict);
-        const replaced = isFromShown ? versionOf(shown, field) : seenVersion;
-        results.push({ field, value: result.value, version: replaced, resolvesConflict });
-      }
-      const isKept =
-        kind === 'set' && result?.isSame && !resolvesConflict && seen === shown && seen === this.#table.seen(id);
-      return {
-        field,
-        kind: isConfirmed ? 'confirm' : isKept ? 'keep' : kind,
-        value: bytes,
-        fallback: start?.bytes,
-        version: seenVersion,
-        isBlind: version === undefined,
-      };
-    });
-    return { changes, results };
+  /** Returns what views know of a row. An upsert begins with an empty one only if there is none. */
+  #knowledge(method: UpdateMethod, id: string): Knowledge {
+    const cell = this.#table.shown(id);
+    const shown = cell === 'unknown' ? undefined : this.#orNew(method, id, cell, 0);
+    return { shown, seen: this.#table.seen(id), readVersion: this.#readVersions.get(id) };
   }
 
-  /**
-   * Returns the value that a missing field shows: one that `upgrade` or the schema adds, or its
-   * default.
-   */
-  #startOf(edit: Edit, field: string, cell: RowCell | undefined) {
-    const { name, kind } = edit;
-    const isComputed =
-      kind !== 'set' &&
-      cell &&
-      cell.problem === undefined &&
-      !Object.hasOwn(cell.values, field) &&
-      (this.#definition.validator || this.#definition.upgrades.has(name));
-    const value = startOfForm(edit) ?? (isComputed ? own(this.#format.looseRowOf(cell), name) : undefined);
-    if (value === undefined) return this.#definition.defaults.get(name);
-    // The files of a converted object are written as properties; see `resolveEdits`.
-    const hasFiles = kind === 'assign' && filesIn(value).length > 0;
-    const start = hasFiles
-      ? Object.fromEntries(Object.entries(value as Fields).filter(([, one]) => !asFile(one)))
-      : value;
-    return { value, bytes: encodeValue(start) };
+  #orNew(method: UpdateMethod, id: string, cell: RowCell | undefined, time: number): RowCell | undefined {
+    return cell ?? (method === 'upsert' ? newCell(id, NO_FIELDS, time, this.#me) : undefined);
   }
 
-  /** Returns `undefined` if the edit does not suit the field. The engine refuses it then. */
-  #resultOf(edit: Edit, stored: unknown, start: unknown): { value: unknown; isSame: boolean } | undefined {
-    const before = stored === undefined ? start : stored;
-    try {
-      const value = applyEdit(before, edit);
-      return { value, isSame: areEqual(value, value === undefined ? stored : before) };
-    } catch {
-      return undefined;
-    }
+  #patch(method: UpdateMethod, id: string, { results }: Planned, time: number) {
+    return (before: RowCell | undefined) => {
+      const cell = this.#orNew(method, id, before, time);
+      return cell && results.length > 0 ? withResults(cell, results, time, this.#me) : cell;
+    };
+  }
+
+  #toWrite(method: UpdateMethod, id: string, planned: Planned, known: Knowledge, hasSuperseded = false) {
+    const { edits, changes, results } = planned;
+    return ((show, time, receipt) => {
+      const origin = edits[0]?.origin;
+      if (origin) origin.receipt = receipt;
+      if (!hasSuperseded) this.supersedeEditors(id, edits);
+      if (results.length > 0 || (method === 'upsert' && known.shown))
+        show?.(this.#table, id, this.#patch(method, id, planned, time));
+      return method === 'update'
+        ? { update: [this.#collection, id, changes] }
+        : { upsert: [this.#collection, id, changes] };
+    }) satisfies Write;
   }
 
   /** Returns the fields to store for a new row, by their stored names. */

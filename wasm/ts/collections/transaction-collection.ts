@@ -7,14 +7,8 @@ import { type RowCell, toCell } from '../rows/row-cell.js';
 import type { TransactionRows } from '../rows/transaction-rows.js';
 import type { Transaction } from '../writes/transaction.js';
 import type { Edit } from './edit.js';
-import {
-  checkInsert,
-  type RowWrite,
-  type RowWrites,
-  toInserted,
-  type UpdateMethod,
-  upsertMethod,
-} from './row-writes.js';
+import { checkInsert, type RowWrite, type RowWrites, toInserted, upsertMethod } from './row-writes.js';
+import { needsRow, type UpdateMethod } from './update-plan.js';
 
 /** Encoded changes, or a function that returns them for a row. */
 export type Change = readonly Edit[] | ((row: never) => unknown);
@@ -92,8 +86,8 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   #update(method: UpdateMethod, id: string, changes: unknown): Promise<void> {
     const change = toChange(this.#writes, method, id, changes);
     const done = this.#step(method, id, () => {
-      const needsRow = typeof change === 'function' || this.#writes.needsRow(method, change) || this.#draftOf(id).read;
-      if (needsRow) return this.#readAndUpdate(method, id, change);
+      const reads = typeof change === 'function' || needsRow(this.#format.definition, method, change);
+      if (reads || this.#draftOf(id).read) return this.#readAndUpdate(method, id, change);
       return this.#write(id, this.#writes.update(method, id, change));
     });
     return this.#tx.require(Promise.resolve(done).then(() => {}));
@@ -110,10 +104,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     // The commit fails if the row has changed, so the write replaces all that the caller has read.
     const { version, fieldVersions = {} } = (isSeen ? stored : this.#writes.seen(id)) ?? {};
     const seen = current && { ...current, version, fieldVersions };
-    this.#write(
-      id,
-      this.#writes.update(method, id, edits, () => seen, hasSuperseded),
-    );
+    this.#write(id, this.#writes.update(method, id, edits, { seen }, hasSuperseded));
   }
 
   /** Runs a step after the earlier ones of its row. */
