@@ -38,7 +38,7 @@ export async function person(options?: { defaults: Partial<Card> }): Promise<Mem
 export async function two(fields: Partial<Card> = { title: 'milk' }, options?: { defaults: Partial<Card> }) {
   const [ada, ben] = [await person(options), await person(options)];
   const sync = () => meet(ada.store, ben.store);
-  await ada.cards.insertMany([{ id: 'r', ...fields }]);
+  await ada.cards.insertMany([{ id: 'r', ...fields }], { undoable: false });
   await sync();
   return { ada, ben, sync };
 }

@@ -1,10 +1,10 @@
 /**
  * Undo and redo remove only the writes of this device, and put back all that these had replaced.
  */
-import { add, assign, increment, remove } from '@gossipstore/core';
+import { add, assign, defineCollection, defineSchema, increment, remove, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
-import { card, person, siblings, skipTime, two } from './cards.js';
-import { meet, member, open, temporaryFolder } from './store.js';
+import { card, type Member, person, siblings, skipTime, two } from './cards.js';
+import { failure, meet, member, open, temporaryFolder } from './store.js';
 
 describe('the steps', () => {
   it('begins a new step where one transaction could not undo it', async () => {
@@ -35,7 +35,7 @@ describe('the steps', () => {
     expect(await card(ada)).toEqual({ title: 'a' });
     await store.redo();
     expect(await card(ada)).toEqual({ notes: 'b', likes: 5 });
-    await cards.updateMany([['r', { notes: 'cannot be undone' }]]);
+    await cards.updateMany([['r', { notes: 'cannot be undone' }]], { undoable: false });
     await Promise.all([store.undo(), store.undo(), store.undo()]);
     expect([await card(ada), store.canUndo, store.canRedo]).toEqual([
       { title: 'a', notes: 'cannot be undone' },
@@ -46,14 +46,38 @@ describe('the steps', () => {
     expect([store.canUndo, store.canRedo]).toEqual([true, false]);
   });
 
-  it('leaves the plain keys of a transaction as they are', async () => {
-    const ada = await person();
-    await ada.store.transaction((tx) => {
-      tx.set('k', 1);
+  it('includes the plain keys of a transaction with rows, also for views and loops', async () => {
+    const { store, cards } = await person();
+    await store.setMany(Object.entries({ a: 0, draft: 'milk' }));
+    const view = store.view({ prefix: '' });
+    await view.ready;
+    await store.transaction((tx) => {
+      tx.delete('draft');
+      tx.set('last', 'r');
       tx.collection('cards').insert({ id: 'r' });
     });
-    await ada.store.undo();
-    expect([await ada.store.get('k'), await card(ada)]).toEqual([1, undefined]);
+    for await (const key of store.keys()) expect([key, (await store.undo()).outcome]).toEqual(['a', 'complete']);
+    expect([Object.fromEntries(view.current), await cards.count()]).toEqual([{ a: 0, draft: 'milk' }, 0]);
+    await store.redo();
+    expect([Object.fromEntries(view.current), await cards.count()]).toEqual([{ a: 0, last: 'r' }, 1]);
+  });
+
+  it('includes no other write of a plain key, also in the same turn', async () => {
+    const ada = await person();
+    const { store, cards } = ada;
+    await Promise.all([
+      cards.insert({ id: 'r' }),
+      store.set('set', 1),
+      cards.update('r', { title: 'a' }),
+      store.increment('increment'),
+      cards.update('r', () => ({ title: 'b' })),
+      store.update('update', () => 1),
+      cards.update('r', () => ({ title: 'c' })),
+      store.transaction((tx) => tx.set('transaction', 1)),
+      store.setMany([['setMany', 1]]),
+    ]);
+    await store.undo();
+    expect([await card(ada), store.size, store.canUndo]).toEqual([undefined, 5, false]);
   });
 
   it.each([
@@ -67,11 +91,142 @@ describe('the steps', () => {
     await rows.insert({ id: 'earlier' });
     await skipTime();
     await Promise.all(ids.map((id) => (kind === 'deletes' ? rows.delete(id) : rows.update(id, { text: '' }))));
+    expect(store.canUndo).toBe(canUndo);
     await store.undo();
     expect(store.canRedo).toBe(canUndo);
     expect(await rows.count({ filter: ({ text }) => text !== '' })).toBe(canUndo ? count + 1 : 1);
   });
 });
+
+describe('the result', () => {
+  it('names the fields, rows and keys that have stayed, each once', async () => {
+    const { ada, ben, sync } = await two();
+    await ada.cards.insertMany([{ id: 'gone' }], { undoable: false });
+    await skipTime();
+    await ada.cards.update('r', { title: 'rice' });
+    await ada.store.transaction((tx) => {
+      const cards = tx.collection('cards');
+      void cards.update('r', { title: 'oat', done: true });
+      void cards.update('gone', { done: true });
+      cards.insert({ id: 'new' });
+      tx.set('k', 'Ada');
+    });
+    await sync();
+    await skipTime();
+    await ben.cards.updateMany(['r', 'new'].map((id) => [id, { title: 'soy' }]));
+    await Promise.all([ben.cards.delete('gone'), ben.store.set('k', 'Ben')]);
+    await sync();
+    const { outcome, kept } = await ada.store.undo();
+    expect([outcome, await card(ada)]).toEqual(['partial', { title: 'soy' }]);
+    expect(kept.toSorted((one, other) => one.id.localeCompare(other.id))).toEqual([
+      { collection: 'cards', id: 'gone', reason: 'deleted' },
+      { id: 'k', reason: 'changed' },
+      { collection: 'cards', id: 'new', reason: 'changed' },
+      { collection: 'cards', id: 'r', field: 'title', reason: 'changed' },
+    ]);
+  });
+
+  it('has the name of the application for a renamed field, also in a redo', async () => {
+    const rows = defineCollection(typed<{ name: string }>(), { storedAs: { name: 'title' } });
+    const store = await open({ schema: defineSchema({ collections: { rows } }) });
+    const names = store.collection('rows');
+    await names.upsert('r', { name: 'a' });
+    await skipTime();
+    await names.update('r', { name: 'b' });
+    await store.undo();
+    await names.updateMany([['r', { name: 'c' }]], { undoable: false });
+    const kept = [{ collection: 'rows', id: 'r', field: 'name', reason: 'changed' }];
+    expect(await store.redo()).toEqual({ outcome: 'refused', kept });
+  });
+});
+
+describe('of batches', () => {
+  type Cards = Member['cards'];
+  const titles = async (cards: Cards) => (await cards.find()).map(({ id, title }) => `${id} ${title}`);
+  // A function makes it read first, 256 rows at a time. Long rows need several transactions.
+  const IDS = Array.from({ length: 300 }, (_, n) => `old ${n}`);
+  const notes = 'x'.repeat(4_000);
+
+  it.each<[string, (cards: Cards) => Promise<unknown>]>([
+    ['deleteMany', (cards) => cards.deleteMany(IDS)],
+    ['insertMany', (cards) => cards.insertMany([{ title: 'new' }, { title: 'new' }])],
+    ['insertMany of one row', (cards) => cards.insertMany([{ title: 'new' }])],
+    ['a long insertMany', (cards) => cards.insertMany(IDS.map(() => ({ notes })))],
+    ['insertMany with a taken id', (cards) => failure('RowExists', () => cards.insertMany([{}, { id: 'old 0' }]))],
+    ['updateMany', (cards) => cards.updateMany(IDS.map((id) => [id, { title: 'new', notes: `${notes}!` }]))],
+    ['updateMany by a function', (cards) => cards.updateMany(IDS.map((id) => [id, () => ({ title: 'new' })]))],
+  ])('makes %s one step, apart from the writes just before and after it', async (_, batch) => {
+    const { store, cards } = await person();
+    await skipTime();
+    await cards.insertMany(
+      IDS.map((id) => ({ id, title: 'old', notes })),
+      { undoable: false },
+    );
+    const states = [await titles(cards)];
+    for (const write of [() => cards.insert({ id: 'before' }), batch, () => cards.insert({ id: 'after' })]) {
+      await write(cards);
+      states.push(await titles(cards));
+    }
+    for (const state of states.slice(0, -1).reverse()) {
+      expect(await store.undo()).toEqual({ outcome: 'complete', kept: [] });
+      expect(await titles(cards)).toEqual(state);
+    }
+    expect(await store.undo()).toEqual({ outcome: 'empty', kept: [] });
+    for (const state of states.slice(1)) {
+      await store.redo();
+      expect(await titles(cards)).toEqual(state);
+    }
+  });
+
+  it('undoes a batch with more writes than one transaction may have @gate', async () => {
+    const { store, cards } = await person();
+    await cards.insertMany(Array.from({ length: 66_000 }, () => ({})));
+    await store.undo();
+    expect(await cards.count()).toBe(0);
+  }, 300_000);
+
+  it('empties the history after a batch above 32 MiB, and keeps it if only the redo is', async () => {
+    const store = await open();
+    const rows = store.collection('rows');
+    const fill = () => rows.insertMany(Array.from({ length: 33 }, (_, n) => ({ text: `${n}`.padEnd(1 << 20) })));
+    await rows.insert({ id: 'earlier' });
+    await fill();
+    await store.undo();
+    expect([await rows.count(), store.canUndo, store.canRedo]).toEqual([1, true, false]);
+    await rows.deleteMany(await fill());
+    expect([store.canUndo, (await store.undo()).outcome, await rows.count()]).toEqual([false, 'empty', 1]);
+  });
+
+  it('keeps both stacks beside a batch that is not undoable or changes nothing, and beside a title', async () => {
+    const { store, cards } = await person();
+    await cards.insertMany([{ id: 'a' }]);
+    await cards.insertMany([{ id: 'b' }]);
+    await store.undo();
+    await cards.insertMany([{ id: 'seed' }], { undoable: false });
+    await cards.deleteMany(['missing']);
+    await store.setTitle('Trip');
+    expect(store.canRedo).toBe(true);
+    await store.undo();
+    expect([await titles(cards), await store.title.ready]).toEqual([['seed undefined'], 'Trip']);
+    await failure('InvalidOptions', () => cards.deleteMany([], { undoable: 'no' as never }));
+  });
+});
+
+it.each(['clear', 'import', 'restore'] as const)(
+  'empties the history at `%s`, unless that is refused',
+  async (call) => {
+    const { store, cards } = await person();
+    await cards.insertMany([{ id: 'r' }, { id: 'stays' }]);
+    const backup = await store.export();
+    await cards.delete('r');
+    const other = await open();
+    await other.set('k', 1);
+    await failure('InvalidFile', async () => store.restore(await other.export()));
+    expect(store.canUndo).toBe(true);
+    await (call === 'clear' ? store.clear({ everywhere: true }) : store[call](backup));
+    expect([store.canUndo, (await store.undo()).outcome]).toEqual([false, 'empty']);
+  },
+);
 
 describe('of rows', () => {
   it('goes back and forth through inserts, updates of any type and deletes, awaited or not', async () => {
@@ -89,7 +244,7 @@ describe('of rows', () => {
       void step();
       states.push(await card(ada));
     }
-    const cardAfter = (call: Promise<void>) => Promise.all([card(ada), call]).then(([fields]) => fields);
+    const cardAfter = (call: Promise<unknown>) => Promise.all([card(ada), call]).then(([fields]) => fields);
     expect(await Promise.all(states.slice(1).map(() => cardAfter(store.undo())))).toEqual(
       states.slice(0, -1).reverse(),
     );
@@ -166,7 +321,7 @@ it('shows the default again after undoing any three sets, removals and increment
   const changes = [7, undefined, increment(1)];
   const orders = changes.flatMap((a) => changes.flatMap((b) => changes.map((c) => [a, b, c])));
   for (const [n, order] of orders.entries()) {
-    await cards.insertMany([{ id: `${n}` }]);
+    await cards.insertMany([{ id: `${n}` }], { undoable: false });
     for (const likes of order) {
       await skipTime();
       await cards.update(`${n}`, { likes } as never);

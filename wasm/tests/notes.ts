@@ -20,7 +20,7 @@ export async function textOf(store: Notebook, id = 'r'): Promise<string> {
 
 /** Opens the document of the note `r`, which is inserted if it is missing. */
 export async function editor(store: Notebook) {
-  if (!(await noteOf(store))) await store.collection('notes').insertMany([{ id: 'r' }]);
+  if (!(await noteOf(store))) await store.collection('notes').insertMany([{ id: 'r' }], { undoable: false });
   const open = await (await noteOf(store)).body.open();
   return { ...open, text: open.doc.getText() };
 }

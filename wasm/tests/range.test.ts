@@ -135,10 +135,11 @@ it.each<[string, (store: GossipStore) => Promise<unknown>]>([
   ['a batch that is not awaited', async (store) => void store.deleteMany(['b'])],
   ['a transaction that is not awaited', async (store) => void store.transaction((tx) => tx.delete('b'))],
   ['a delete with a context', async (store) => store.delete('b', { context: (await store.getSiblings('b')).context })],
+  ['a long batch', async (store) => void store.deleteMany([...numbered(8_000), 'b'])],
   [
-    'a transaction that updates a row by a function',
-    (store) =>
-      store.transaction((tx) => {
+    'a transaction that waits for a row',
+    async (store) =>
+      void store.transaction((tx) => {
         void tx.collection('rows').update('r', () => ({ n: 1 }));
         tx.delete('b');
       }),

@@ -11,7 +11,7 @@ export { type CollectionSchema, defineCollection, defineSchema, typed } from './
 export { UnreadableValue } from './data/codec/payload.js';
 export type { OpenOptions } from './data/options.js';
 export type { Schema } from './data/values/schema-types.js';
-export type { DocKind, StoredDoc } from './data/values/stored-doc.js';
+export type { DocKind, OpenDocOptions, StoredDoc } from './data/values/stored-doc.js';
 export { StoredFile } from './data/values/stored-file.js';
 export type { ExportOptions, Restored, RestoreOptions } from './files/backup.js';
 export type { Access, MemberRole, SyncState } from './gossipstore.js';
@@ -32,5 +32,6 @@ export type { InvitationReport, Member, Members, OpenInvitation, WaitingMember }
 export type { StoreEventMap } from './stores/store/events.js';
 export type { LeaveOptions } from './stores/store/leave.js';
 export { GossipStore } from './stores/store/store.js';
+export type { Kept, UndoResult } from './stores/store/undo.js';
 export type { ListView, View } from './views/view.js';
 export type { Transaction } from './writes/transaction.js';

@@ -105,7 +105,8 @@ export class TextSchedule {
     if (step === 'restore') return this.#restore(person);
     if (step === 'undo') return this.#undo(person);
     const note = await noteOf(store, id);
-    if (step === 'insert') return note ?? notes.insertMany([{ id }]).then(() => this.#record(person, 'insert'));
+    if (step === 'insert')
+      return note ?? notes.insertMany([{ id }], { undoable: false }).then(() => this.#record(person, 'insert'));
     if (!note) return;
     if (step === 'delete') return this.#delete(person);
     if (step === 'copy' || step === 'move') return this.#copy(person, step === 'move');

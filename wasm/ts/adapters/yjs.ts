@@ -11,6 +11,7 @@ import type { DocumentFormat, DocumentSource } from '../documents/document-forma
 import { Binding } from '../extensions/yjs/binding.js';
 import { textOf } from '../extensions/yjs/content.js';
 import { Cursors } from '../extensions/yjs/cursors.js';
+import { recordEdits } from '../extensions/yjs/edit-history.js';
 import { revert } from '../extensions/yjs/revert.js';
 import { scrubCollection } from '../extensions/yjs/scrub.js';
 import { toSeed } from '../extensions/yjs/seed.js';
@@ -73,6 +74,7 @@ async function open(source: DocumentSource): Promise<OpenDoc> {
   const { doc, signal } = binding;
   await binding.read().catch((error) => binding.end(error));
   signal.throwIfAborted();
+  if (source.history) recordEdits(binding, source.history);
   const cursors = new Cursors(doc, source);
   signal.addEventListener('abort', () => cursors.close());
   const close = () => binding.close();

@@ -26,7 +26,8 @@ import type { Fields, RowCell } from '../rows/row-cell.js';
 import { loadedView } from '../views/loaded-view.js';
 import type { ListView, View } from '../views/view.js';
 import type { Views } from '../views/views.js';
-import { type BatchOptions, checkBatch, ListSplitter, namingItem, writeBatch } from '../writes/batch.js';
+import { checkRowBatch, ListSplitter, namingItem, type RowBatchOptions, writeBatch } from '../writes/batch.js';
+import type { Undoable } from '../writes/history.js';
 import type { Transaction } from '../writes/transaction.js';
 import type { Transactions } from '../writes/transactions.js';
 import type { Updates } from '../writes/updates.js';
@@ -163,10 +164,10 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /**
    * Inserts many rows, and resolves with their ids. As `GossipStore.setMany`, it checks all first,
-   * is not atomic, and cannot be undone. If a row exists, the others are still inserted. An error
-   * names the index and the id of its row.
+   * and is not atomic. It is one step of `undo`. If a row exists, the others are still inserted. An
+   * error names the index and the id of its row.
    */
-  insertMany(rows: Iterable<NewRow<New>>, options?: InsertOptions & BatchOptions): Promise<string[]> {
+  insertMany(rows: Iterable<NewRow<New>>, options?: InsertOptions & RowBatchOptions): Promise<string[]> {
     const method = 'insertMany';
     const writes = this.#writes;
     return trackCopy(async (notice) => {
@@ -184,20 +185,21 @@ export class Collection<T = Record<string, unknown>, New = T> {
           index += 1;
         }
       };
-      const { signal, onProgress, ...rest } = checkOptions(method, options, [
+      const { ttl, ifMissing, ...batch } = checkOptions(method, options, [
         'ttl',
         'ifMissing',
         'signal',
         'onProgress',
+        'undoable',
       ]);
-      const checked = checkInsert(method, rest);
+      const checked = checkInsert(method, { ttl, ifMissing });
       const ids: string[] = [];
       const encode = (detached: Detached) => {
         const id = writes.idOf(detached.row);
         ids.push(id);
         return writes.insert(method, id, detached, checked);
       };
-      await this.#writeMany(method, copied(), { signal, onProgress }, encode, ({ row }) => (row as Fields)?.id);
+      await this.#writeMany(method, copied(), batch, encode, ({ row }) => (row as Fields)?.id);
       return ids;
     });
   }
@@ -211,7 +213,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
     entries: Iterable<
       readonly [id: string, changes: (RowChanges<New> & NoRowCopy<New>) | ((row: Row<T>) => RowChanges<New>)]
     >,
-    options?: BatchOptions,
+    options?: RowBatchOptions,
   ): Promise<void> {
     const method = 'updateMany';
     const naming = <R>(index: number, id: unknown, call: () => R): R => {
@@ -239,14 +241,14 @@ export class Collection<T = Record<string, unknown>, New = T> {
         id: entry[0],
         change: naming(index, entry[0], () => changeOf(entry)),
       }));
-      return this.#readAndUpdateMany(updates, checkBatch(method, options));
+      return this.#readAndUpdateMany(updates, checkRowBatch(method, options));
     }
     const encode = (entry: (typeof all)[number]) => this.#writes.update('update', entry[0], changeOf(entry) as Edit[]);
     await this.#writeMany(method, all, options, encode, ([id]) => id);
   }
 
   /** Deletes many rows; otherwise as `insertMany`. */
-  async deleteMany(ids: Iterable<string>, options?: BatchOptions): Promise<void> {
+  async deleteMany(ids: Iterable<string>, options?: RowBatchOptions): Promise<void> {
     const copies = pendingCopies();
     this.#store.pending.flush();
     const encode = (id: string) => this.#writes.delete(this.#writes.checkId('deleteMany', id), copies);
@@ -413,7 +415,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
     method: UpdateMethod,
     id: string,
     change: Change | Promise<Change>,
-    isUndoable: boolean,
+    undoable: Undoable,
     signal?: AbortSignal,
   ): Promise<void> {
     // Editors learn of it at the call, as they would if a view had the row.
@@ -422,17 +424,17 @@ export class Collection<T = Record<string, unknown>, New = T> {
     return this.#store.updates.add(async (tx) => {
       signal?.throwIfAborted();
       await this.inTransaction(tx).readAndUpdate(method, id, change, hasSuperseded);
-    }, isUndoable);
+    }, undoable);
   }
 
   async #readAndUpdateMany(
     updates: readonly { id: string; change: Change }[],
-    { signal, onProgress }: BatchOptions,
+    { signal, onProgress, step }: ReturnType<typeof checkRowBatch>,
   ): Promise<void> {
     this.#store.transactions.checkOutside('updateMany');
     let done = 0;
     const all = updates.map(async ({ id, change }, index) => {
-      await this.#readAndUpdate('update', id, change, false, signal).catch((error) => {
+      await this.#readAndUpdate('update', id, change, step, signal).catch((error) => {
         throw namingItem(error, index, id);
       });
       onProgress?.(++done, updates.length);
@@ -445,7 +447,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   async #writeMany<Item>(
     method: string,
     items: Iterable<Item>,
-    options: BatchOptions | undefined,
+    options: RowBatchOptions | undefined,
     encode: (item: Item) => RowWrite,
     idOf: (item: Item) => unknown,
   ): Promise<void> {
@@ -453,10 +455,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
     const { writer, pending } = this.#store;
     const failures: unknown[] = [];
     const splitter = new ListSplitter(encode, idOf);
-    const target = writer.batchTarget((error, write) => {
+    const batch = checkRowBatch(method, options);
+    const target = writer.batchTarget(batch.step, (error, write) => {
       if (failures.length === 0) failures.push(splitter.namingWrite(error, write));
     });
-    await pending.add(writeBatch(items, splitter, target, checkBatch(method, options)));
+    await pending.add(writeBatch(items, splitter, target, batch));
     if (failures.length > 0) throw failures[0];
   }
 }

@@ -54,6 +54,11 @@ export class Collections {
     return definition && cell && this.#format(name, definition).problemOf({ ...cell, row: undefined });
   }
 
+  /** Returns the application's name of a stored field, or `undefined` if rows do not show it. */
+  nameOf(collection: string, field: string): string | undefined {
+    return (this.#declared?.get(collection) ?? this.#untyped).nameOf(field);
+  }
+
   /** Returns the declared format of the documents in a stored field. */
   documentFormat(collection: string, field: string): DocumentFormat | undefined {
     const definition = this.#declared?.get(collection);

@@ -2,6 +2,7 @@
 import type { GossipStoreError } from '../basics/errors.js';
 import type { Status } from '../hosts/requests/status.js';
 import type { PresenceChannel } from '../presence/presence-channel.js';
+import type { DocumentEdit } from '../writes/history.js';
 import type { Access } from '../writes/writer.js';
 
 /** A `DocKind` at run time. Its functions skip malformed updates, or keep them as they are. */
@@ -52,6 +53,8 @@ export interface DocumentSource {
   readonly status: Status;
   /** The presence channel for its cursors. */
   readonly channel: PresenceChannel;
+  /** Set if its edits are steps of `undo`. */
+  readonly history: DocumentHistory | undefined;
   /** Returns all updates, with the very arrays of `known`. Rejects with `NoSuchRow`. */
   read(known: Updates): Promise<Updates>;
   /** Stores an update, or instead the compaction if that is still valid. */
@@ -68,6 +71,20 @@ export interface DocumentSource {
   /** Informs a subscriber, until the returned function is called. */
   subscribe(subscriber: DocumentSubscriber): () => void;
   nameOf(member: string): string | undefined;
+  reportError(error: unknown): void;
+}
+
+/** The store's history, for one document. It outlives the open document. */
+export interface DocumentHistory {
+  /** The same whenever this opening of the store opens the document. */
+  readonly key: string;
+  readonly place: DocumentPlace;
+  add(edit: DocumentEdit): void;
+  /** This and `read` are for the reversal of an edit, which has its turn. */
+  readonly access: Access;
+  read(): Promise<Updates>;
+  /** Returns whether an edit to any document could not be stored yet. */
+  hasUnsaved(): boolean;
   reportError(error: unknown): void;
 }
 

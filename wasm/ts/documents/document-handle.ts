@@ -1,5 +1,5 @@
-import { invalidOptions } from '../basics/check.js';
-import type { StoredDoc } from '../data/values/stored-doc.js';
+import { checkFlag, checkOptions, invalidOptions } from '../basics/check.js';
+import type { OpenDocOptions, StoredDoc } from '../data/values/stored-doc.js';
 import type { Access } from '../writes/writer.js';
 import type { DocumentFormat, DocumentPlace } from './document-format.js';
 import type { Documents } from './documents.js';
@@ -37,8 +37,9 @@ export class DocumentHandle implements StoredDoc {
     return this.#documents.text(this.#target, this.#format('text'));
   }
 
-  async open(): Promise<unknown> {
-    return this.#format('open').open(this.#documents.sourceOf({ ...this.#target, isDeleted: false }));
+  async open(options?: OpenDocOptions): Promise<unknown> {
+    const isUndoable = checkFlag('open', 'undoable', checkOptions('open', options, ['undoable']).undoable);
+    return this.#format('open').open(this.#documents.sourceOf({ ...this.#target, isDeleted: false }, isUndoable));
   }
 
   /** The same for all versions of this document in one opening of its store. */

@@ -13,6 +13,7 @@ import type { Presences } from '../presence/presences.js';
 import type { Access, Writer } from '../writes/writer.js';
 import type {
   DocumentFormat,
+  DocumentHistory,
   DocumentPlace,
   DocumentSource,
   DocumentSubscriber,
@@ -89,7 +90,7 @@ export class Documents {
     });
   }
 
-  sourceOf(place: DocumentPlace): DocumentSource {
+  sourceOf(place: DocumentPlace, isUndoable: boolean): DocumentSource {
     const { collection, id, field } = place;
     const { scheduler, writer, pending, status, watched, presences, unstoredEdits } = this.#store;
     return {
@@ -98,6 +99,7 @@ export class Documents {
         return status.current;
       },
       channel: presences.channel(['', collection, id, field].join('\0')),
+      history: isUndoable ? this.#historyOf(place) : undefined,
       read: (known) => this.read(place, known),
       append: (update, compaction) => writer.writeDocument({ append: [collection, id, field, update, compaction] }),
       runScrub: async (scrub) =>
@@ -158,6 +160,20 @@ export class Documents {
   end(error: GossipStoreError): void {
     for (const subscriber of this.#subscribers.keys()) subscriber.end(error);
     for (const release of this.#unsaved.values()) release();
+  }
+
+  #historyOf(place: DocumentPlace): DocumentHistory {
+    const { writer, reportError } = this.#store;
+    const access = writer.exclusiveAccess(undefined, false);
+    return {
+      key: this.keyOf(place),
+      place,
+      add: (edit) => writer.recordEdit(edit),
+      access,
+      read: () => this.read(place, new Map(), access.read),
+      hasUnsaved: () => this.#unsaved.size > 0,
+      reportError,
+    };
   }
 
   async #request(

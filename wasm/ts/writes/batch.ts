@@ -3,13 +3,14 @@
  * blocking the thread for long.
  */
 
-import { checkFunction, checkOptions, checkSignal, checkTtl } from '../basics/check.js';
+import { checkFlag, checkFunction, checkOptions, checkSignal, checkTtl } from '../basics/check.js';
 import { GossipStoreError } from '../basics/errors.js';
 import { TimeSlice } from '../basics/platform/time-slice.js';
 import { Packer } from '../data/codec/packed-values.js';
 import { snapshot } from '../data/codec/snapshot.js';
 import type { Limits } from '../gossipstore.js';
 import { type Put, puts } from '../hosts/requests/operation.js';
+import { newStep, type Undoable } from './history.js';
 import type { BatchTarget, Write } from './writer.js';
 
 /**
@@ -57,6 +58,19 @@ export function checkBatch(method: string, options: BatchOptions | undefined): B
   const { signal, onProgress } = checkOptions(method, options, ['signal', 'onProgress']);
   if (onProgress !== undefined) checkFunction(method, 'onProgress', onProgress);
   return { signal: checkSignal(method, signal), onProgress };
+}
+
+export interface RowBatchOptions extends BatchOptions {
+  /**
+   * Whether the batch is a step of `undo`. Default: true. Turn it off for writes that the person
+   * has not made, such as seeds, and for imports that need not be undone: they get faster.
+   */
+  undoable?: boolean | undefined;
+}
+
+export function checkRowBatch(method: string, options: RowBatchOptions | undefined): BatchOptions & { step: Undoable } {
+  const { undoable = true, ...rest } = checkOptions(method, options, ['signal', 'onProgress', 'undoable']);
+  return { ...checkBatch(method, rest), step: checkFlag(method, 'undoable', undoable) && newStep() };
 }
 
 export interface ExpiringBatchOptions extends BatchOptions {

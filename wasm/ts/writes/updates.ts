@@ -7,6 +7,7 @@ import { GossipStoreError } from '../basics/errors.js';
 import type { Environment } from '../basics/platform/environment.js';
 import type { Scheduler } from '../calls/scheduler.js';
 import type { Views } from '../views/views.js';
+import type { Undoable } from './history.js';
 import type { Transaction, TransactionStore } from './transaction.js';
 import { Transactions } from './transactions.js';
 import type { Writer } from './writer.js';
@@ -28,7 +29,7 @@ interface Group {
   readonly updates: Update[];
   /** When the calls were made. */
   readonly time: number;
-  readonly isUndoable: boolean;
+  readonly undoable: Undoable;
   /**
    * `Scheduler.count` after the group was queued. If that has grown, another call has come since. A
    * new update must not join the group then, because it would overtake that call.
@@ -54,15 +55,14 @@ export class Updates {
   }
 
   /** Resolves when the update is durable, and shown in all views. */
-  async add(apply: Update['apply'], isUndoable = true): Promise<void> {
+  async add(apply: Update['apply'], undoable: Undoable = true): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       const update = { apply, resolve, reject };
       const time = this.#store.environment.turnTime();
       const last = this.#waiting;
-      const canJoin =
-        last?.count === this.#store.scheduler.count && last.time === time && last.isUndoable === isUndoable;
+      const canJoin = last?.count === this.#store.scheduler.count && last.time === time && last.undoable === undoable;
       if (canJoin && last.updates.length < UPDATES_MAX) last.updates.push(update);
-      else this.#enqueue({ updates: [update], time, isUndoable, count: 0 });
+      else this.#enqueue({ updates: [update], time, undoable, count: 0 });
     });
     await this.#store.views.settled();
   }
@@ -79,8 +79,8 @@ export class Updates {
   }
 
   async #commit(group: Group): Promise<void> {
-    const { updates, time, isUndoable } = group;
-    const transactions = new Transactions(this.#store, this.#store.writer.exclusiveAccess(time, isUndoable));
+    const { updates, time, undoable } = group;
+    const transactions = new Transactions(this.#store, this.#store.writer.exclusiveAccess(time, undoable));
     try {
       const results = await transactions.run((tx) => Promise.allSettled(updates.map(({ apply }) => apply(tx))));
       for (const [i, { resolve, reject }] of updates.entries()) {

@@ -16,7 +16,7 @@ import { untilCopied } from '../rows/copies.js';
 import type { KeyViews } from '../views/key-views.js';
 import type { Show, Views } from '../views/views.js';
 import type { Editors } from './editors.js';
-import { type Direction, History, type Receipt } from './history.js';
+import { type DocumentEdit, History, type Receipt, type Undoable } from './history.js';
 import { prepareWrite } from './postponed.js';
 
 /**
@@ -48,13 +48,14 @@ export interface BatchTarget {
 
 interface Mode {
   readonly isAtomic: boolean;
-  readonly mayBeUndone: boolean;
+  /** It applies to requests that write a row. Those of plain keys alone are never recorded. */
+  readonly undoable: Undoable;
   /** Takes the errors of single operations. Default: the call rejects with the first. */
   readonly onFailure?: ((error: unknown, write: Write | undefined) => void) | undefined;
 }
 
-const SINGLE: Mode = { isAtomic: false, mayBeUndone: true };
-const ATOMIC: Mode = { isAtomic: true, mayBeUndone: true };
+const SINGLE: Mode = { isAtomic: false, undoable: true };
+const ATOMIC: Mode = { isAtomic: true, undoable: true };
 
 /** The parts of a store that a writer uses. */
 interface WriterStore {
@@ -66,6 +67,7 @@ interface WriterStore {
   readonly status: StatusTracker;
   readonly editors: Editors;
   readonly environment: Environment;
+  hasDocuments(collection: string): boolean;
 }
 
 export class Writer {
@@ -99,9 +101,17 @@ export class Writer {
     return reply.then(() => views.settled());
   }
 
-  /** As `write`, for a document. `undo` skips it, because editors have an undo of their own. */
+  /** As `write`, for an update of a document. The engine cannot reverse that; see `recordEdit`. */
   writeDocument(operation: WriteOperation): Promise<void> {
-    return this.#write([() => operation], { ...SINGLE, mayBeUndone: false });
+    return this.#write([() => operation], { ...SINGLE, undoable: false });
+  }
+
+  /** Adds an edit to a document to the history, after the earlier calls. */
+  recordEdit(edit: DocumentEdit): void {
+    const { scheduler, environment } = this.#store;
+    const time = environment.turnTime();
+    const outcome = Promise.resolve({ undoRecord: edit });
+    void scheduler.write(async () => this.history.record(this.history.stepAt(time, 1), outcome));
   }
 
   /** Commits a transaction. One that has read may be repeated, so views show it only afterwards. */
@@ -111,21 +121,24 @@ export class Writer {
   }
 
   /** Returns the access for transactions that have their turn. */
-  exclusiveAccess(time?: number, mayBeUndone = true): Access {
+  exclusiveAccess(time?: number, undoable: Undoable = true): Access {
     return {
       read: (request) => this.#store.scheduler.callNow(request),
-      commit: (commit) => this.#commitNow(commit, { isAtomic: true, mayBeUndone }, time),
+      commit: (commit) => this.#commitNow(commit, { isAtomic: true, undoable }, time),
     };
   }
 
   /** Returns the target of a batch. With `onFailure`, each of its writes fails alone. */
-  batchTarget(onFailure?: Mode['onFailure']): BatchTarget {
-    const { scheduler, views } = this.#store;
-    const mode = { isAtomic: !onFailure, mayBeUndone: false, onFailure };
+  batchTarget(undoable: Undoable, onFailure?: Mode['onFailure']): BatchTarget {
+    const { scheduler, views, ranges } = this.#store;
+    const mode = { isAtomic: !onFailure, undoable, onFailure };
     return {
       send: (writes) => this.#write(writes, mode),
-      exclusive: (write) =>
-        scheduler.exclusive(() => write((writes) => this.#commitNow({ writes }, mode))).finally(() => views.settled()),
+      exclusive: (write) => {
+        ranges.invalidate();
+        const written = scheduler.exclusive(() => write((writes) => this.#commitNow({ writes }, mode)));
+        return written.finally(() => views.settled());
+      },
     };
   }
 
@@ -139,23 +152,9 @@ export class Writer {
     const prepare = copied && ((earlier: Promise<unknown>) => copied.finally(() => earlier).then(() => request));
     const reply = views.show((show) => {
       views.clear(show);
-      return scheduler.write(() => scheduler.send(request, prepare));
+      return scheduler.write(() => this.history.forgetAfter(scheduler.send(request, prepare)));
     });
     return this.#whenShown(this.#track(reply, ATOMIC, []));
-  }
-
-  /** Undoes or redoes the last step of the history. */
-  reverse(direction: Direction): Promise<void> {
-    const { scheduler, views, environment, editors } = this.#store;
-    editors.supersedeAll();
-    const reverse = async (undo: Uint8Array[]) => {
-      const request = { operations: [{ undo }], isAtomic: true, isUndoable: true, time: environment.now() };
-      const reply = await scheduler.send({ call: 'write', ...request });
-      views.expect(reply.revision);
-      return reply;
-    };
-    const exclusive = (work: () => Promise<void>) => scheduler.exclusive(() => work().catch(rethrow));
-    return this.#whenShown(this.history.reverse(direction, exclusive, reverse));
   }
 
   /** Shows writes in the views and sends them. If the first write throws, nothing has changed. */
@@ -164,7 +163,7 @@ export class Writer {
     const reply = views.show((show) => {
       const receipt = {};
       const request = this.#toRequest(writes, mode, environment.turnTime(), receipt, show);
-      return scheduler.write(() => this.#send(request, receipt));
+      return scheduler.write(() => this.#send(request, mode, receipt));
     });
     const done = this.#track(reply, mode, writes);
     return writes.some((write) => typeof write === 'function' || keyViews.covers(write)) ? this.#whenShown(done) : done;
@@ -173,7 +172,7 @@ export class Writer {
   /** Commits a transaction that has its turn. Views may show it a little later. */
   async #commitNow({ writes, reads }: Commit, mode: Mode, time = this.#store.environment.turnTime()): Promise<void> {
     const receipt = {};
-    const reply = this.#send({ ...this.#toRequest(writes, mode, time, receipt), ...reads }, receipt);
+    const reply = this.#send({ ...this.#toRequest(writes, mode, time, receipt), ...reads }, mode, receipt);
     // The status does not count a transaction that only compares.
     await (writes.length > 0 ? this.#track(reply, mode, writes) : this.#onReply(reply, mode, writes));
   }
@@ -186,16 +185,34 @@ export class Writer {
       if (ranges.hasLoops && isDelete(write)) ranges.invalidate(targetsOf(write));
       return write;
     });
-    const isUndoable = mode.mayBeUndone && writes.some((write) => typeof write === 'function');
+    const isUndoable = mode.undoable !== false && writes.some((write) => typeof write === 'function');
     return { call: 'write', operations, isAtomic: mode.isAtomic, isUndoable, time };
   }
 
-  #send(write: RequestOf<'write'>, receipt: Receipt): Promise<WriteReply> {
-    const step = write.isUndoable ? this.history.stepAt(write.time, write.operations.length) : undefined;
-    const request = step ? { ...write, undoStep: step.number } : write;
-    const reply = this.#store.scheduler.send(request, prepareWrite(request, this.#store.files));
+  #send(write: RequestOf<'write'>, { undoable }: Mode, receipt: Receipt): Promise<WriteReply> {
+    const { scheduler, files, hasDocuments } = this.#store;
+    const step =
+      write.isUndoable &&
+      (typeof undoable === 'object' ? undoable : this.history.stepAt(write.time, write.operations.length));
+    // The rest of a batch that has outgrown the history is as fast as without one.
+    const request = step ? { ...write, isUndoable: !step.isIrreversible, undoStep: step.number } : write;
+    let { operations } = request;
+    const prepare = prepareWrite(request, files);
+    const onPrepared = (prepared: RequestOf<'write'>) => {
+      operations = prepared.operations;
+      return prepared;
+    };
+    const reply = scheduler.send(request, prepare && ((earlier) => prepare(earlier).then(onPrepared)));
     receipt.reply = reply;
-    if (step) this.history.record(step, reply, receipt);
+    if (!step) return reply;
+    const isNoted = (operation: WriteOperation) =>
+      'insert' in operation
+        ? hasDocuments(operation.insert[0])
+        : 'delete' in operation && hasDocuments(operation.delete[0]);
+    const outcome = operations.some(isNoted)
+      ? reply.then((reply) => ({ ...reply, rowOperations: operations.filter(isNoted) }))
+      : reply;
+    this.history.record(step, outcome, receipt);
     return reply;
   }
 

@@ -2,7 +2,7 @@ import { Doc } from 'yjs';
 import { type Board, TRIP } from './board.js';
 import { CARDS, TITLE } from './sample.js';
 
-const IF_MISSING = { ifMissing: true };
+const AS_SEED = { ifMissing: true, undoable: false };
 
 /**
  * Fills a new board with the sample trip. All ids are fixed, so two tabs that do this at once, or a
@@ -22,11 +22,11 @@ export async function seed(board: Board): Promise<void> {
   await Promise.all([
     board.cards.insertMany(
       cards.map(({ note, items, tags, ...card }) => ({ ...card, tags: new Set(tags), note: toDoc(note) })),
-      IF_MISSING,
+      AS_SEED,
     ),
-    board.items.insertMany(items, IF_MISSING),
+    board.items.insertMany(items, AS_SEED),
     // Last, because it marks the board as filled.
-    board.trips.insertMany([{ id: TRIP, title: TITLE }], IF_MISSING),
+    board.trips.insertMany([{ id: TRIP, title: TITLE }], AS_SEED),
   ]);
 }
 

@@ -17,5 +17,13 @@ export interface StoredDoc<Kind extends DocKind = DocKind> {
    * Loads the document for an editor. Close the result. The call is not ordered with later ones, so
    * it may reject with `NoSuchRow` if the row is deleted before it resolves.
    */
-  open(): Promise<Kind['~types']['open']>;
+  open(options?: OpenDocOptions): Promise<Kind['~types']['open']>;
+}
+
+export interface OpenDocOptions {
+  /**
+   * Whether the edits are steps of the store's `undo`, also after `close`. Turn the editor's own
+   * undo off then. This tab keeps a copy of the document in memory while it has such a step.
+   */
+  undoable?: boolean | undefined;
 }

@@ -52,6 +52,11 @@ export class Binding implements DocumentSubscriber {
     return this.#abort.signal;
   }
 
+  /** Whether stored updates are being applied, so that a change is none of the person. */
+  get isApplying(): boolean {
+    return this.#isApplying;
+  }
+
   /** Applies the stored updates. Reads run one after the other. */
   read(): Promise<void> {
     this.#nextRead ??= this.#lastRead.then(() => {

@@ -1,7 +1,6 @@
 /**
  * The title of a store and the names of its former members. They are rows of hidden collections, so
- * they are synced and encrypted like all data (PROTOCOL.md, "Metadata"). They are written as
- * batches, because those are no steps of `undo`.
+ * they are synced and encrypted like all data (PROTOCOL.md, "Metadata").
  */
 
 import type { Collection } from '../../collections/collection.js';
@@ -12,6 +11,8 @@ import type { View } from '../../views/view.js';
 const TITLES = '\x01title';
 const TITLE_ID = 'store';
 const FORMER_NAMES = '\x01former';
+
+const NO_STEP = { undoable: false };
 
 /** How many names of former members a tab holds. Any writer can add rows. */
 const FORMER_NAMES_MAX = 10_000;
@@ -47,8 +48,8 @@ export class Metadata {
   async setTitle(text: string): Promise<void> {
     const titles = this.#titles;
     await Promise.all([
-      titles.insertMany([{ id: TITLE_ID }], { ifMissing: true }),
-      titles.updateMany([[TITLE_ID, { text }]]),
+      titles.insertMany([{ id: TITLE_ID }], { ...NO_STEP, ifMissing: true }),
+      titles.updateMany([[TITLE_ID, { text }]], NO_STEP),
     ]);
   }
 
@@ -56,7 +57,13 @@ export class Metadata {
   async keepNames(rows: readonly { id: string; text: string | undefined }[]): Promise<void> {
     const names = this.#collections.raw(FORMER_NAMES);
     // A member may have come back under another name.
-    await Promise.all([names.deleteMany(rows.map(({ id }) => id)), names.insertMany(rows, { ifMissing: true })]);
+    await Promise.all([
+      names.deleteMany(
+        rows.map(({ id }) => id),
+        NO_STEP,
+      ),
+      names.insertMany(rows, { ...NO_STEP, ifMissing: true }),
+    ]);
   }
 
   get #titles(): Collection {

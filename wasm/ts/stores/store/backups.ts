@@ -47,10 +47,12 @@ export async function importBackup(
   backup: Backup,
   options: ReadOptions | undefined,
 ): Promise<void> {
-  const { scheduler, files, pending, views } = internals;
+  const { scheduler, files, pending, views, writer } = internals;
   const blob = checkFile('import', backup);
   const checked = checkRead('import', options);
-  const apply = async (snapshot: Uint8Array) => views.expect(await scheduler.callNow({ call: 'import', snapshot }));
+  const apply = async (snapshot: Uint8Array) =>
+    views.expect(await writer.history.forgetAfter(scheduler.callNow({ call: 'import', snapshot })));
+  pending.flush();
   internals.ranges.invalidate();
   await pending.add(scheduler.exclusive(async () => applyBackup(await readBackup(blob), files, checked, apply)));
   await untilShown(internals);
@@ -68,11 +70,9 @@ export async function restoreBackup(
     if (!allowPartial) checkComplete('restore', await scheduler.callNow({ call: 'status' }));
     const began = await scheduler.callNow({ call: 'beginRestore' });
     const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
-    const { revision, ...restored } = await scheduler.callNow(request);
+    const { revision, ...restored } = await writer.history.forgetAfter(scheduler.callNow(request));
     views.expect(revision);
     internals.editors.supersedeAll();
-    // An earlier step would change or delete restored rows.
-    await writer.history.forget();
     return revertDocuments(restored, internals);
   };
   const copied = untilCopied('the backup was not restored', files.replica);

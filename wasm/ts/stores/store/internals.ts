@@ -82,7 +82,8 @@ export function assemble(
     reportError,
   };
 
-  const writer = new Writer(base);
+  const hasDocuments = (name: string) => Boolean(definition.collections?.get(name)?.docs.size);
+  const writer = new Writer({ ...base, hasDocuments });
   const updates = new Updates({ ...base, writer });
   const exclusive = (done: Promise<void>) =>
     new Promise<Access>((resolve) => {
@@ -90,6 +91,7 @@ export function assemble(
         resolve(writer.exclusiveAccess());
         return done;
       };
+      ranges.invalidate();
       void pending.add(scheduler.exclusive(hold));
     });
   const access: Access = { read: (request) => scheduler.call(request), commit: (commit) => writer.commit(commit) };

@@ -133,7 +133,8 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   /**
    * Deletes every key and row, on all replicas (`forget` affects this device alone). Concurrent
    * writes of peers survive, and so do the title and the names of former members. Rejects with
-   * `StorePartial` until the store has arrived in full, because it would leave the rest.
+   * `StorePartial` until the store has arrived in full, because it would leave the rest. It empties
+   * this tab's undo history.
    */
   async clear(options: { everywhere: true }): Promise<void> {
     if (checkOptions('clear', options, ['everywhere']).everywhere !== true) {
@@ -241,7 +242,9 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
       if (value === undefined) tx.delete(key);
       else tx.set(key, value, { ttl });
     };
-    await this.internals.pending.add(this.internals.updates.add(async (tx) => tx.sequence(key, () => apply(tx))));
+    // Not undoable, so it shares no transaction with the updates of rows.
+    const updated = this.internals.updates.add(async (tx) => tx.sequence(key, () => apply(tx)), false);
+    await this.internals.pending.add(updated);
   }
 
   /**
@@ -294,7 +297,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   async #writeMany<T>(items: Iterable<T>, options: ExpiringBatchOptions, encodeItem: EncodeItem<T>): Promise<void> {
     const { limits, pending, writer } = this.internals;
     const splitter = new KeySplitter(limits, options.ttl, encodeItem);
-    await pending.add(writeBatch(items, splitter, writer.batchTarget(), options));
+    await pending.add(writeBatch(items, splitter, writer.batchTarget(false), options));
   }
 
   #checkKey(key: string): string {

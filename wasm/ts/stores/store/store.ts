@@ -74,6 +74,7 @@ import { assemble } from './internals.js';
 import { KeyValueStore } from './key-value-store.js';
 import { type LeaveOptions, leave } from './leave.js';
 import { inviteAfterScrub } from './scrub.js';
+import { reverseStep, type UndoResult } from './undo.js';
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
@@ -397,25 +398,23 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
-   * Undoes the last changes of rows by this tab. Changes within half a second are undone together.
-   * It removes only the writes of this device, and puts back all that this had replaced. So an
-   * insert stays once somebody else has changed the row. Plain keys, batches such as `insertMany`,
-   * and `clear` cannot be undone. Resolves when the result is durable.
+   * Undoes the last step of this tab: the changes of rows within half a second, or one batch. That
+   * includes the plain keys of a transaction with rows, and documents opened with `undoable`. It
+   * removes only the writes of this device, and puts back all that these had replaced. Later work
+   * stays, and the result lists it. Resolves when that is durable and shown.
    *
-   * A step is undone in one transaction, so a new step begins after 65,536 writes. One that has
-   * changed more fields than that rejects with `TooLarge`, and leaves the history. An undo that a
-   * full disk refuses can be repeated. A write that fails with `isVisible` empties the history, and
-   * a crash of the leading tab during a write may do so.
+   * It never skips a step. So `clear`, `restore`, `import`, a step above 32 MiB and a write that
+   * fails with `isVisible` empty the history, and a crash of the leading tab during a write may.
+   * So does an undo that fails, but one that a full disk or a missing right refuses can be
+   * repeated. A step above 1 MiB, or with a document, takes several transactions.
    */
-  async undo(): Promise<void> {
-    this.internals.pending.flush();
-    await this.internals.pending.add(this.internals.writer.reverse('undo'));
+  undo(): Promise<UndoResult> {
+    return reverseStep(this.internals, 'undo');
   }
 
-  /** Repeats the changes that `undo` has last undone. */
-  async redo(): Promise<void> {
-    this.internals.pending.flush();
-    await this.internals.pending.add(this.internals.writer.reverse('redo'));
+  /** Repeats the step that `undo` has last undone; otherwise as `undo`. */
+  redo(): Promise<UndoResult> {
+    return reverseStep(this.internals, 'redo');
   }
 
   /** Whether there is something to undo. */
@@ -445,7 +444,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   /**
    * Merges a backup, as if a peer had sent it: entries that were deleted here after the export stay
    * deleted. In a new store, that makes a copy. Rejects with `InvalidFile` if it is damaged.
-   * Progress counts the bytes of files, and `signal` ends it only until they are added.
+   * Progress counts the bytes of files, and `signal` ends it only until they are added. This tab
+   * forgets its undo steps.
    */
   import(backup: Blob | ArrayBuffer | Uint8Array, options?: ReadOptions): Promise<void> {
     return importBackup(this.internals, backup, options);
