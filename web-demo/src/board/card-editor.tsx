@@ -9,6 +9,7 @@ import { COVERS, DAYS, TAGS } from '../data/sample.js';
 import { Cover, TITLE_CHARS_MAX } from './card-parts.js';
 import { colourOf, nameOf, useBoard, usePeople } from './context.js';
 import { PhotoButton } from './photo.js';
+import { reverse } from './undo.js';
 
 /** The editor of notes is large, so the board does not wait for it. */
 export const loadNoteEditor = () => import('./note-editor.js');
@@ -98,10 +99,10 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
 }
 
 function Note({ card }: { card: Card }) {
-  const { store } = useBoard();
-  const { data: note } = useDoc(card.note);
+  const board = useBoard();
+  const { data: note } = useDoc(card.note, { undoable: true });
   const parent = useRef<HTMLDivElement>(null);
-  const me = usePeople().find(({ id }) => id === store.me);
+  const me = usePeople().find(({ id }) => id === board.store.me);
   useEffect(() => {
     const color = colourOf(me);
     note?.awareness.setLocalStateField('user', { name: nameOf(me), color, colorLight: `${color}33` });
@@ -109,8 +110,10 @@ function Note({ card }: { card: Card }) {
   useEffect(() => {
     if (!note) return;
     const element = parent.current as HTMLElement;
-    const closing = loadNoteEditor().then(({ editNote }) => editNote(element, note));
+    const closing = loadNoteEditor().then(({ editNote }) =>
+      editNote(element, note, (direction) => reverse(board, direction)),
+    );
     return () => void closing.then((close) => close());
-  }, [note]);
+  }, [board, note]);
   return <div ref={parent} className="field note-editor" />;
 }

@@ -54,6 +54,17 @@ export function Days({ partner }: { partner: string | undefined }) {
       newest = card?.updatedAt;
     });
   }, [board, partner, openId]);
+  // An open card stays where it is when others move it, but follows the person's own undo.
+  useEffect(() => {
+    if (!openId) return;
+    const follow = async () => {
+      const card = await board.cards.get(openId);
+      setOpen((open) => (open?.id === openId ? card && { id: card.id, place: card.place } : open));
+      if (card) showDay(dayOf(card.place));
+    };
+    board.events.addEventListener('reversed', follow);
+    return () => board.events.removeEventListener('reversed', follow);
+  }, [board, openId]);
   const followedDay = !openId && remoteDrag && remoteDrag.by === partner ? dayOf(remoteDrag.place) : shownDay;
   if (followedDay !== shownDay) showDay(followedDay);
 

@@ -16,6 +16,8 @@ const Card = z.object({
   tags: z.set(z.string()),
   likes: z.int(),
   deletedBy: z.string(),
+  /** Makes a new item a change of its card, so that nobody undoes the card from under it. */
+  itemsAdded: z.int(),
 });
 const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: OrderKey });
 const Person = z.object({ name: z.string(), colour: z.int() });
@@ -23,7 +25,7 @@ const Person = z.object({ name: z.string(), colour: z.int() });
 const collections = {
   trips: defineCollection(Trip),
   cards: defineCollection(Card, {
-    defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '' },
+    defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '', itemsAdded: 0 },
     docs: { note: yjs },
   }),
   items: defineCollection(Item, { defaults: { done: false } }),
@@ -49,6 +51,8 @@ export class Board {
   readonly items;
   /** The id of a person is their `me` as a member. */
   readonly people;
+  /** Has the event `reversed` after an undo or a redo. */
+  readonly events = new EventTarget();
 
   constructor(readonly store: Store) {
     this.trips = store.collection('trips');
@@ -80,16 +84,16 @@ export class Board {
     const known = this.store.members.get(this.store.me)?.name;
     const name = known ?? person?.name ?? (NAMES[colour % NAMES.length] as string);
     if (known === undefined) await this.store.members.setName(name);
-    // Unlike `insert`, this is no step for `undo`.
-    await this.people.insertMany([{ id: this.store.me, name, colour }], { ifMissing: true });
+    await this.people.insertMany([{ id: this.store.me, name, colour }], { ifMissing: true, undoable: false });
   }
 
   /** Changes the own name. The row has a copy, for the time after the membership. */
   async rename(name: string) {
     const { members, me } = this.store;
     await members.setName(name);
-    // A batch is no step for `undo`, which could not reverse the name of the member.
-    if (canEdit(this.store) && (await this.people.get(me))) await this.people.updateMany([[me, { name }]]);
+    // `undo` could not reverse the name of the member.
+    if (canEdit(this.store) && (await this.people.get(me)))
+      await this.people.updateMany([[me, { name }]], { undoable: false });
   }
 
   /** Moves a card so that it has this index in a day, or else to the day's end. */
@@ -111,7 +115,11 @@ export class Board {
   }
 
   addItem(card: string, text: string) {
-    return this.items.insert({ card, text, order: between(this.itemsOf(card).current.at(-1)?.order) });
+    const order = between(this.itemsOf(card).current.at(-1)?.order);
+    return Promise.all([
+      this.items.insert({ card, text, order }),
+      this.cards.update(card, { itemsAdded: increment(1) }),
+    ]);
   }
 
   /** Resolves a conflict with a card for each title. The first keeps the likes and the note. */
@@ -132,10 +140,12 @@ export class Board {
     return this.cards.update(id, { deletedBy: '' });
   }
 
-  /** Deletes cards for good, with their checklists and notes. */
+  /** Deletes cards with their checklists and notes, as one step of `undo`. */
   async erase(cards: readonly Card[]) {
     const items = await Promise.all(cards.map(({ id }) => this.items.find({ where: { card: id } })));
-    await this.items.deleteMany(items.flat().map(({ id }) => id));
-    await this.cards.deleteMany(cards.map(({ id }) => id));
+    await this.store.transaction((tx) => {
+      for (const { id } of items.flat()) tx.collection('items').delete(id);
+      for (const { id } of cards) tx.collection('cards').delete(id);
+    });
   }
 }

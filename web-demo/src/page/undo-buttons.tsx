@@ -1,35 +1,29 @@
 import { useStatus } from '@gossipstore/core/react';
 import { Redo2, Undo2 } from 'lucide-react';
-import { useCallback, useEffect, useReducer } from 'react';
+import { useEffect, useReducer } from 'react';
 import { useBoard } from '../board/context.js';
-import { showToast } from './toasts.js';
+import { directionOf, reverse } from '../board/undo.js';
 
 export function UndoButtons() {
-  const { store } = useBoard();
+  const board = useBoard();
+  const { store } = board;
   // Every write changes the status, and with it perhaps `canUndo`.
   useStatus(store);
   const [, render] = useReducer((count: number) => count + 1, 0);
-  const reverse = useCallback(
-    async (direction: 'undo' | 'redo') => {
-      const couldUndo = store.canUndo;
-      await store[direction]();
-      render();
-      if (direction === 'undo' && couldUndo && !store.canRedo)
-        showToast({ text: 'That stays, because somebody else has changed it since.' });
-    },
-    [store],
-  );
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
-      if (event.key.toLowerCase() !== 'z' || !(event.ctrlKey || event.metaKey)) return;
-      // Text fields have an undo of their own.
-      if ((event.target as Element).closest('input:not([type]), textarea, [contenteditable], .phone')) return;
+      const direction = directionOf(event);
+      // Text fields handle these keys themselves, and a dialog hides the board.
+      const isElsewhere = (event.target as Element).closest('input:not([type]), textarea, [contenteditable], .phone');
+      if (!direction || isElsewhere || document.querySelector('dialog:modal')) return;
       event.preventDefault();
-      void reverse(event.shiftKey ? 'redo' : 'undo');
+      void reverse(board, direction);
     };
-    addEventListener('keydown', onKeyDown);
-    return () => removeEventListener('keydown', onKeyDown);
-  }, [reverse]);
+    const listening = new AbortController();
+    addEventListener('keydown', onKeyDown, listening);
+    board.events.addEventListener('reversed', render, listening);
+    return () => listening.abort();
+  }, [board]);
   // A `disabled` button would lose the focus at the last step.
   return (
     <div className="history">
@@ -37,9 +31,9 @@ export function UndoButtons() {
         type="button"
         className="icon"
         aria-label="Undo"
-        title="Undo your last change of a card. A note has its own undo while it is open."
+        title="Undo your last change"
         aria-disabled={!store.canUndo}
-        onClick={() => reverse('undo')}
+        onClick={() => reverse(board, 'undo')}
       >
         <Undo2 />
       </button>
@@ -48,7 +42,7 @@ export function UndoButtons() {
         className="icon"
         aria-label="Redo"
         aria-disabled={!store.canRedo}
-        onClick={() => reverse('redo')}
+        onClick={() => reverse(board, 'redo')}
       >
         <Redo2 />
       </button>

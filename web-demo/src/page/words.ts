@@ -1,5 +1,5 @@
 // Errors and the status of a store, in words for people who have never heard of replicas.
-import type { ErrorCode, Member, MemberRole, Members, Status } from '@gossipstore/core';
+import type { ErrorCode, Member, MemberRole, Members, Status, UndoResult } from '@gossipstore/core';
 
 const ASK_AGAIN = 'Ask for a new link.';
 
@@ -171,4 +171,11 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
   if (access === 'reader')
     return { kind: 'viewing', title: 'You can view this board.', text: 'Ask an admin if you want to edit it.' };
   return undefined;
+}
+
+/** Says why an undo or a redo has left something alone, if it has. */
+export function describeKept({ outcome, kept }: UndoResult): string | undefined {
+  if (kept.length === 0) return undefined;
+  const reason = kept.some(({ reason }) => reason === 'changed') ? 'changed' : 'deleted';
+  return `${outcome === 'partial' ? 'A part of that' : 'That'} stays as it is, because it was ${reason} since.`;
 }

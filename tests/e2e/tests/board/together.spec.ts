@@ -226,3 +226,50 @@ test('with 2,000 cards and a peer that edits, tasks stay short', { tag: ['@alone
   await ada.button('Show more').first().click();
   await expect(ada.root.getByRole('article')).toHaveCount(80);
 });
+
+test('undo goes back through notes, items and cards, and keeps a card with the item of another @gate', async ({
+  pair: [ada, cleo],
+}) => {
+  // Changes within half a second are one step.
+  const pause = () => ada.page.waitForTimeout(600);
+  const note = ada.openCard.getByLabel('Note');
+  const undo = () => ada.button('Undo').click();
+  const add = async (title: string) => {
+    await ada.button('Add a card to Sunday').click();
+    await pause();
+    await ada.openCard.getByLabel('Title', { exact: true }).fill(title);
+    await pause();
+  };
+  await add('Market');
+  await note.fill('Bring a bag');
+  await pause();
+  await ada.openCard.getByLabel('Add to the checklist').fill('Olives');
+  await ada.page.keyboard.press('Enter');
+  await pause();
+  await note.clear();
+  await pause();
+  await ada.openCard.getByLabel('Day').selectOption('Friday');
+  await expect(ada.root.locator('[data-day=Friday] .open')).toBeVisible();
+  await undo();
+  await expect(ada.root.locator('[data-day=Sunday] .open')).toBeVisible();
+  await note.press('Control+z');
+  await expect(note).toHaveText('Bring a bag');
+  await note.press('Control+y');
+  await expect(note).not.toContainText('bag');
+  await ada.button('Done').click();
+  await undo();
+  await expect(cleo.card('Market')).toContainText(/Olives.*Bring a bag/);
+  for (const _ of ['item', 'note', 'title', 'card']) await undo();
+  await expect(ada.button('Undo')).toHaveAttribute('aria-disabled', 'true');
+  for (const person of [ada, cleo]) await expect(person.card('New card')).toHaveCount(0);
+
+  await add('Shopping');
+  await ada.button('Done').click();
+  await cleo.button('Shopping').click();
+  await cleo.openCard.getByLabel('Add to the checklist').fill('Milk');
+  await cleo.button('Done').click();
+  await expect(ada.card('Shopping')).toContainText('Milk');
+  for (const _ of ['title', 'card']) await undo();
+  await expect(ada.page.getByText('That stays as it is, because it was changed since.')).toBeVisible();
+  await expect(cleo.card('New card')).toContainText('Milk');
+});
