@@ -44,6 +44,15 @@ async function saved(name: string, options: OpenOptions, value = name): Promise<
 
 const namesOf = (account: Account) => account.stores.current.map(({ name }) => name);
 
+it('keeps a store in memory that is opened again after `forget`', async () => {
+  const { account } = await create({ storage: 'memory', relays: [] });
+  await (await open({ account }, 'notes')).forget({ discard: true });
+  const store = await open({ account }, 'notes');
+  await store.set('key', 1);
+  await store.close();
+  expect(await (await open({ account }, 'notes')).get('key')).toBe(1);
+});
+
 it('refuses a wrong phrase, and creates nothing', async () => {
   const device = relay.device();
   const atRelay = () => readdirSync(join(relay.folder, 'data'), { recursive: true });

@@ -2,6 +2,7 @@
 import { type ErrorCode, GossipStore, type MemberRole } from '@gossipstore/core';
 import { addMember, connect, createNetwork } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
+import type { Internals } from '../ts/stores/store/internals.js';
 import { errorsOf, failure, imported, meet, open, temporaryFolder } from './store.js';
 
 let joined = 0;
@@ -19,6 +20,18 @@ const join = async (invitation: string, options = {}) =>
   closing(await GossipStore.join(invitation, { name: `joined ${++joined}`, storage: 'memory', ...options }));
 
 const untilAccess = (store: GossipStore, access: string) => expect.poll(() => store.status.access).toBe(access);
+
+it('hands the store over although the call is repeated, as after a failover', async () => {
+  const ada = await owner();
+  const ben = await add(ada);
+  const { shared } = (ada as unknown as { internals: Internals }).internals;
+  const call = shared.call.bind(shared);
+  shared.call = (request) =>
+    request.call === 'changeMembers' ? call(request).then(() => call(request)) : call(request);
+  await ada.members.handOver(ben.me);
+  expect(ada.members.get(ben.me)?.isOwner).toBe(true);
+  await failure('NotAllowed', () => ada.members.handOver(ben.me));
+});
 
 it('lists the members with their names, and names the writer of a row after its removal, too', async () => {
   const ada = await owner();

@@ -66,6 +66,7 @@ describe('calls', () => {
     ['a key', read('a'), write('a')],
     ['a range', { call: 'scan', prefix: 'a', reverse: false, limit: 9, values: true }, write('a')],
     ['a row', row, deletion],
+    ['anything', read('a'), { call: 'import', snapshot: new Uint8Array() }],
   ])('wait for an earlier read of %s that they write, which the next leader may repeat', async (_, read, change) => {
     const { outbox, sent, route } = routedOutbox();
     for (const request of [read, write('b'), change]) void outbox.call(request);

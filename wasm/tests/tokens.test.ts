@@ -33,6 +33,15 @@ describe('tokens', () => {
       expect(time - (times[i] as number)).toBeLessThan(HOUR_MS);
   });
 
+  it('are renewed in time after the clock was set back', async () => {
+    const provider = vi.fn(() => issue());
+    subscribe(provider);
+    await vi.advanceTimersByTimeAsync(0);
+    vi.setSystemTime(Date.now() - 24 * HOUR_MS);
+    await vi.advanceTimersByTimeAsync(HOUR_MS);
+    expect(provider).toHaveBeenCalledTimes(2);
+  });
+
   it('are renewed in time if the provider keeps each until its last minute', async () => {
     let cached = { token: '', expiresAt: 0 };
     const provider = vi.fn(() => {

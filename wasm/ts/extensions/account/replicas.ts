@@ -120,7 +120,13 @@ export class Replicas {
     if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
       // Not in passing: an opening with other settings would wait for its end.
       this.#retained.set(part, open({ account: undefined, label: undefined, isInPassing: false }));
-      await this.#onRetained((await this.#retained.get(part)) as GossipStore);
+      const retained = (await this.#retained.get(part)) as GossipStore;
+      // `forget` ends it, and the next opening makes a new store.
+      retained.signal.addEventListener(
+        'abort',
+        () => retained.signal.reason.code === 'Forgotten' && this.#retained.delete(part),
+      );
+      await this.#onRetained(retained);
     }
     return store;
   }

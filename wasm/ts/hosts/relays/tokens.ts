@@ -90,7 +90,7 @@ class Renewer {
 
   /** Returns whether a call is in progress afterwards. */
   refresh(): boolean {
-    const isRecent = this.#problem === undefined && Date.now() - this.#answeredAt < REUSE_MS;
+    const isRecent = this.#problem === undefined && Math.abs(Date.now() - this.#answeredAt) < REUSE_MS;
     if (Number.isFinite(this.#renewAt) && !isRecent) void this.#renew();
     return !Number.isFinite(this.#renewAt);
   }
@@ -102,7 +102,8 @@ class Renewer {
     const isRefused = [...this.stores.values()].some((isRefused) => isRefused());
     const delay = Math.min(this.#renewAt, isRefused ? this.#retryAt : this.#renewAt) - Date.now();
     if (this.stores.size === 0) return;
-    if (delay > 0) this.#timer = setTimeout(() => this.check(), delay);
+    // After the clock was set back, the times would be reached too late.
+    if (delay > 0 && Date.now() >= this.#answeredAt) this.#timer = setTimeout(() => this.check(), delay);
     else void this.#renew();
   }
 

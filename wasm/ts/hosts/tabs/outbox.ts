@@ -9,7 +9,7 @@
  */
 
 import type { Failure } from '../../basics/errors.js';
-import { isWrite, type Reply, type RequestId, ruleOf, scopeOf, type WriteReply } from '../requests/host.js';
+import { isWrite, mayWrite, type Reply, type RequestId, ruleOf, scopeOf, type WriteReply } from '../requests/host.js';
 import { ScopeQueue } from '../requests/scope-queue.js';
 import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
@@ -207,12 +207,13 @@ export class Outbox {
     for (let send = this.#send; send && !this.#awaitsReads; send = this.#send) {
       const [next] = this.#queue;
       if (!next) return;
+      const mayFailOver = this.hasOtherTabs || (isWrite(next.request) && next.request.requestId);
+      if (mayFailOver && mayWrite(next.request) && this.#waitsForReads(next.request)) return;
       // A write keeps its request id when it is sent again, which makes it idempotent.
-      if (isWrite(next.request) && (next.request.requestId || this.hasOtherTabs)) {
+      if (mayFailOver && isWrite(next.request)) {
         const n = next.request.requestId?.n ?? this.#nextWriteNumber;
         const [oldest = n] = this.#writesInFlight.keys();
         if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
-        if (this.#waitsForReads(next.request)) return;
         if (!next.request.requestId) {
           this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };

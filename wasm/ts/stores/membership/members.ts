@@ -208,7 +208,12 @@ export class Members implements View<readonly Member[]> {
    * the store back to a former owner revokes that member's open links.
    */
   async handOver(id: string, options?: ChangeMemberOptions): Promise<void> {
-    await this.#change({ handOver: [checkId('handOver', id), checkForce('handOver', options)] });
+    const isOwner = () => this.#byId.get(id)?.isOwner;
+    const wasOwner = isOwner();
+    await this.#change({ handOver: [checkId('handOver', id), checkForce('handOver', options)] }).catch((error) => {
+      // The next leading tab repeats the call, and refuses it if the former one has stored it.
+      if (error?.code !== 'NotAllowed' || wasOwner || !isOwner()) throw error;
+    });
   }
 
   /**

@@ -40,13 +40,18 @@ export interface AcquiredStore {
   /** One object for all openings, because a page is present once. */
   readonly presence: Presences;
   readonly unstoredEdits: UnstoredEdits;
+  /** Equal for all openings that have the same stored files, also after a `close`. */
+  readonly replica: string | object;
 }
 
 /** The parts that all openings share. */
-type SharedParts = Pick<AcquiredStore, 'state' | 'presence' | 'unstoredEdits'>;
+type SharedParts = Pick<AcquiredStore, 'state' | 'presence' | 'unstoredEdits' | 'replica'>;
 
 /** The calls of `forget` in progress, by the names of their stores. */
 const deletions = new Map<string, Promise<unknown>>();
+
+/** How often this page has deleted each store, by `keyOf`. A folder has no identity of its own. */
+const deletionCounts = new Map<string, number>();
 
 /**
  * Opens a store, or shares the one that this page has open. If the store is being closed or
@@ -146,6 +151,7 @@ export async function endOpenings(name: string, place: Place): Promise<void> {
   const key = keyOf(place, name);
   const store = openStores<OpenStore>().get(key);
   openStores().delete(key);
+  if (typeof place === 'object') deletionCounts.set(key, (deletionCounts.get(key) ?? 0) + 1);
   await store?.forget();
 }
 
@@ -206,7 +212,8 @@ class OpenStore {
     // one has it.
     this.#openings.set(opening, []);
     if (request.isInPassing) this.#passing.set(opening, []);
-    const { state, presence, unstoredEdits } = await this.#opened;
+    const parts = await this.#opened;
+    const { state } = parts;
     const { invitation, memberName } = request;
     const isShared = request !== this.#request || state.status.tab === 'follower';
     const [passing] = this.#passing.values();
@@ -229,7 +236,7 @@ class OpenStore {
       // A name does not have to wait until the store is loaded.
       if (invitation !== undefined) await introduced;
     }
-    return { host: opening, state, place: request.storage, shared: this.host, presence, unstoredEdits };
+    return { ...parts, host: opening, place: request.storage, shared: this.host };
   }
 
   watch(opening: Opening, prefixes: readonly string[]): void {
@@ -309,8 +316,11 @@ class OpenStore {
     const { simulation } = request;
     const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
     const unstoredEdits = new UnstoredEdits(request.name, this.host instanceof SharedHost);
+    const key = keyOf(request.storage, request.name);
+    const identity = [key, state.opened.me, state.opened.database ?? deletionCounts.get(key)];
+    const replica = state.status.storage.kind === 'memory' ? state : JSON.stringify(identity);
     // The presence outlives each opening of the application, and does not keep the store open.
-    return { state, unstoredEdits, presence: new Presences(new Opening(this), state.opened, id) };
+    return { state, unstoredEdits, replica, presence: new Presences(new Opening(this), state.opened, id) };
   }
 
   async #close(): Promise<string | undefined> {

@@ -51,8 +51,7 @@ export function assemble(
   const { limits, me } = state.opened;
   const environment = simulation?.environment ?? SYSTEM;
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
-  const isInMemory = state.status.storage.kind === 'memory';
-  const files = new Files(host, isInMemory ? state : JSON.stringify([me, place, name]), simulation);
+  const files = new Files(host, acquired.replica, simulation);
   const status = new StatusTracker(toStatus(state.status), (status) => target.dispatchEvent(new StatusEvent(status)));
   /** Aborts when this opening ends, with the reason. All that waits follows it. */
   const ended = new AbortController();
