@@ -56,6 +56,8 @@ const simulations = (...args) => cargo(['--test=simulation', '--test=product', .
 const BELOW_GATE = '^(?!.*@(gate|soak))';
 const api = (pattern, ...projects) => vitest('wasm', '-t', pattern, ...projects.map((name) => `--project=${name}`));
 const models = api('GOSSIPSTORE_SEED', 'models');
+const hosts = (...names) =>
+  vitest('wasm', '--config=vitest.hosts.config.ts', '-t', BELOW_GATE, ...names.map((name) => `--project=${name}`));
 const consumers = (selection) => nodeTests(['tests/e2e/consumers'], selection);
 
 const e2e = (...args) => playwright('tests/e2e', ...args);
@@ -104,6 +106,8 @@ const gate = {
   wasm: { tools: ['chromium', 'chromedriver', 'firefox', 'wasmTests', 'wasmPack'], parts: ['package'], run: wasmPack },
   interop: { tools: ['chromium'], parts: ['relay', 'interop'], run: playwright('tests/interop') },
   api: { ...IN_CHROMIUM, isPublished: true, run: api(BELOW_GATE, 'quick', 'merge') },
+  'hosts-browser': { ...IN_CHROMIUM, isPublished: true, run: hosts('leader', 'follower') },
+  'hosts-node': { ...IN_NODE, isPublished: true, run: hosts('folder', 'memory', 'fallback') },
   'api-faults': { ...IN_CHROMIUM, isPublished: true, run: api('@gate', 'models') },
   models: { ...IN_CHROMIUM, isPublished: true, run: inRounds(4, models) },
   chaos: { ...merge.chaos, run: inRounds(3, chaos('-g@seeded')) },

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Doc } from 'yjs';
 import { type Notebook, noteOf, schema } from './notes.js';
 import { seededRandom, seeds } from './random.js';
-import { imported, member, open, temporaryFolder } from './store.js';
+import { imported, lastingStorage, member, open } from './store.js';
 
 type Model = Map<string, string[]>;
 
@@ -50,7 +50,7 @@ describe.each([
   it.each(seeds(10))('random calls give the results of a map (seed %i)', async (seed) => {
     const random = seededRandom(seed);
     const below = (end: number) => Math.floor(random() * end);
-    const store = await member(isStored ? { storage: { directory: temporaryFolder() }, cache } : {});
+    const store = await member(isStored ? { storage: lastingStorage(), cache } : {});
     const view = store.view({ prefix: 'k' });
     const model: Model = new Map();
     const calls: ReturnType<Call>[] = [];
@@ -67,7 +67,7 @@ describe.each([
 describe('a read of an evicted value', () => {
   const LARGE = 'x'.repeat(2 * INLINE_BYTES_MAX);
 
-  const smallCache = () => ({ storage: { directory: temporaryFolder() }, cache: { maxItems: 1 } });
+  const smallCache = () => ({ storage: lastingStorage(), cache: { maxItems: 1 } });
 
   async function evictAll(store: Notebook | GossipStore): Promise<void> {
     for (const key of ['other 1', 'other 2']) await (store as GossipStore).set(key, LARGE);

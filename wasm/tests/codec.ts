@@ -5,7 +5,8 @@ import { GossipStoreError } from '../ts/basics/errors.js';
 import { difference } from './difference.js';
 
 export const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
-export const fromHex = (digits: string) => Uint8Array.from(Buffer.from(digits.replaceAll(' ', ''), 'hex'));
+export const fromHex = (digits: string) =>
+  Uint8Array.from(digits.match(/\w\w/g) ?? [], (pair) => Number.parseInt(pair, 16));
 
 export function expectSame(actual: unknown, expected: unknown): void {
   const found = difference(actual, expected);

@@ -2,7 +2,7 @@
 import { add, assign, increment, type Row, remove } from '@gossipstore/core';
 import { describe, expect, it, vi } from 'vitest';
 import { type Card, card, engineOf, fieldsOf, person, siblings, skipTime, two } from './cards.js';
-import { collect, errorsOf, failure, imported, meet, member, temporaryFolder } from './store.js';
+import { collect, errorsOf, failure, imported, lastingStorage, meet, member } from './store.js';
 
 describe('concurrent changes', () => {
   it('of different fields, counters, sets and objects all stay', async () => {
@@ -179,7 +179,7 @@ describe.each(['with a subscriber', 'with a view', 'without a view'])('calls tha
 });
 
 it('never replaces a stored row by an insert, also while the store is loading', async () => {
-  const options = { storage: { directory: temporaryFolder() } };
+  const options = { storage: lastingStorage() };
   const first = await member(options, 'settings');
   await first.collection('settings').insertMany([{ id: 'main', theme: 'dark', name: 'Ada' }]);
   await first.close();

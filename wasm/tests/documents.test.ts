@@ -8,7 +8,7 @@ import { Doc, type Text, XmlElement, XmlText, Map as YMap } from 'yjs';
 import { Relay } from './accounts.js';
 import { engineOf, skipTime } from './cards.js';
 import { editor, type Notebook, noteOf, schema, storedUpdates, textOf } from './notes.js';
-import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';
+import { errorsOf, failure, lastingStorage, meet, member, open } from './store.js';
 
 const CURSORS = '\0notes\0r\0body';
 
@@ -59,12 +59,12 @@ it('does not grow for ever', async () => {
     text.insert(text.length, `${edit} `);
     expect((await storedUpdates(store)).length).toBeLessThan(110);
   }
-  expect(Buffer.concat(await storedUpdates(store)).length).toBeLessThan(5_000);
+  expect((await storedUpdates(store)).reduce((sum, { length }) => sum + length, 0)).toBeLessThan(5_000);
   expect(await textOf(store)).toBe(text.toString());
 });
 
 it.each([5, 2 ** 20])('stores an edit of %i letters before the store closes', async (length) => {
-  const options = { schema, storage: { directory: temporaryFolder() }, cache: { maxItems: 1 } };
+  const options = { schema, storage: lastingStorage(), cache: { maxItems: 1 } };
   const store = await member(options, 's');
   const { text, signal } = await editor(store);
   text.insert(0, 'x'.repeat(length));
@@ -186,7 +186,7 @@ it('stores the refused edits of a reader as soon as it may write', async () => {
 });
 
 it('counts an edit and a file as unsaved until they are durable', async () => {
-  const store = await open({ schema, storage: { directory: temporaryFolder() }, relays: [] });
+  const store = await open({ schema, storage: lastingStorage(), relays: [] });
   const { text, close } = await editor(store);
   const addPhoto = () => store.collection('notes').insert({ photo: new Blob(['pixels']) });
   const type = () => {

@@ -134,7 +134,7 @@ describe('values', () => {
     await store.set('k', large);
     // The test runner's own comparison takes minutes for this many numbers.
     const read = (await store.get<Uint8Array>('k')) ?? new Uint8Array();
-    expect(Buffer.compare(read, large)).toBe(0);
+    expect(large.every((byte, at) => byte === read[at])).toBe(true);
     await failure('TooLarge', () => store.set('k', new Uint8Array(16 * 1024 * 1024)));
     expect((await store.get<Uint8Array>('k'))?.length).toBe(large.length);
   });

@@ -2,7 +2,7 @@
 import { KeyvGossip } from '@gossipstore/core/keyv';
 import Keyv from 'keyv';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { failure, meet, member, open, temporaryFolder } from './store.js';
+import { failure, lastingStorage, meet, member, open } from './store.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -63,7 +63,7 @@ it('tells views and `changes` without another call', async () => {
 
 /** Opens a store whose key `a` expired while it was closed. It has `lasting` other keys. */
 async function reopenAfterExpiry(lasting: number) {
-  const options = { storage: { directory: temporaryFolder() }, relays: [] };
+  const options = { storage: lastingStorage(), relays: [] };
   const before = await open(options, 'codes');
   await before.setMany([['a', 1]], { ttl: HOUR_MS });
   for (let n = 0; n < lasting; n += 1) await before.set(`lasting/${n}`, 'x'.repeat(2_000));

@@ -13,14 +13,15 @@ import { connect, createNetwork, type Network } from '@gossipstore/core/testing'
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
-import { collect, failure, meet, member, open, temporaryFolder, withRows } from './store.js';
+import { areEqualBytes } from '../ts/data/codec/equal.js';
+import { collect, failure, lastingStorage, meet, member, open, withRows } from './store.js';
 
 const CHUNK = 512 * 1024;
 
 const contents = (length: number) => Uint8Array.from({ length }, (_, at) => at % 251);
 const photo = (length = 3) => new File([contents(length)], 'a.jpg', { type: 'image/jpeg', lastModified: 5 });
 const read = async (store: GossipStore, key: string) => (await store.get(key)) as StoredFile;
-const same = async (file: StoredFile, bytes: Uint8Array) => Buffer.from(await file.bytes()).equals(bytes);
+const same = async (file: Pick<StoredFile, 'bytes'>, bytes: Uint8Array) => areEqualBytes(await file.bytes(), bytes);
 
 /** Returns a file whose bytes can be read only after `release`. */
 function slowFile(): { file: File; release: () => void } {
@@ -32,7 +33,7 @@ function slowFile(): { file: File; release: () => void } {
 }
 
 it.each([0, 1, CHUNK, CHUNK + 1, 5 * CHUNK - 1])('keeps a file of %i bytes over a restart', async (length) => {
-  const options = { storage: { directory: temporaryFolder() }, relays: [] };
+  const options = { storage: lastingStorage(), relays: [] };
   const before = await open(options, 'files');
   void before.set('photo', photo(length));
   await before.close();
@@ -42,6 +43,17 @@ it.each([0, 1, CHUNK, CHUNK + 1, 5 * CHUNK - 1])('keeps a file of %i bytes over 
   expect(await same(file, contents(length))).toBe(true);
   expect(await file.blob()).toMatchObject({ type: 'image/jpeg', size: length });
   expect(store.status).toMatchObject({ sync: 'offline', files: { pending: 1, pendingBytes: length } });
+});
+
+it('refuses a file of a forgotten store in the next one of the same name and member', async () => {
+  const options = { storage: lastingStorage() };
+  const before = await member(options, 'files');
+  await before.set('photo', photo());
+  const file = await read(before, 'photo');
+  await before.forget({ discard: true });
+  const store = await member(options, 'files');
+  await failure('Forgotten', () => store.set('photo', file));
+  expect(await store.has('photo')).toBe(false);
 });
 
 it('reads the reference of the golden vectors', () => {
@@ -69,7 +81,7 @@ it('fetches only the chunks that are read, with progress and cancel', async () =
   await expect(film.blob({ signal: abort.signal, onProgress: () => abort.abort('enough') })).rejects.toBe('enough');
   const progress: number[] = [];
   const pieces = await collect(film.stream({ onProgress: (done, total) => progress.push(done / total) }) as never);
-  expect(Buffer.concat(pieces as Uint8Array[]).equals(bytes)).toBe(true);
+  expect(await same(new Blob(pieces as BlobPart[]), bytes)).toBe(true);
   expect([progress.length, progress.at(-1)]).toEqual([12, 1]);
   await ben.close();
   await failure('Closed', () => film.text());

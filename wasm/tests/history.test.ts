@@ -4,7 +4,7 @@
 import { add, assign, defineCollection, defineSchema, increment, remove, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { card, type Member, person, siblings, skipTime, two } from './cards.js';
-import { failure, meet, member, open, temporaryFolder } from './store.js';
+import { failure, lastingStorage, meet, member, open } from './store.js';
 
 describe('the steps', () => {
   it('begins a new step where one transaction could not undo it', async () => {
@@ -85,7 +85,7 @@ describe('the steps', () => {
     ['deletes', 33, false],
     ['updates', 33, false],
   ])('after %s of %i rows of 1 MiB in one turn, can undo: %s', async (kind, count, canUndo) => {
-    const store = await open({ storage: { directory: temporaryFolder() }, cache: { maxMemoryBytes: 1 << 22 } });
+    const store = await open({ storage: lastingStorage(), cache: { maxMemoryBytes: 1 << 22 } });
     const rows = store.collection('rows');
     const ids = await rows.insertMany(Array.from({ length: count }, (_, n) => ({ text: `${n}`.padEnd(1 << 20) })));
     await rows.insert({ id: 'earlier' });

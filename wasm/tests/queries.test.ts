@@ -7,7 +7,7 @@ import { decodeValue } from '../ts/data/codec/codec.js';
 import { sortKey } from '../ts/queries/sort-key.js';
 import { type Card, engineOf, person, two } from './cards.js';
 import { fromHex } from './codec.js';
-import { errorsOf, failure, meet, member, open, temporaryFolder, withRows } from './store.js';
+import { errorsOf, failure, lastingStorage, meet, member, open, withRows } from './store.js';
 
 const ids = (rows: readonly { readonly id: string }[]) => rows.map(({ id }) => id).join('');
 
@@ -287,7 +287,7 @@ describe('a view', () => {
 
   it('follows rows whose values the cache has evicted', async () => {
     const ada = await person();
-    const ben = await member({ storage: { directory: temporaryFolder() }, cache: { maxItems: 10 } });
+    const ben = await member({ storage: lastingStorage(), cache: { maxItems: 10 } });
     const ids = await ada.cards.insertMany(
       Array.from({ length: 500 }, (_, likes) => ({ likes, notes: 'x'.repeat(200) })),
     );
@@ -371,8 +371,8 @@ it.each([1, 9])('finds the rows that another opening moves backwards between the
 });
 
 it.each(['C', 'en-US@posix'])('sorts by the default locale if the browser reports %s', async (language) => {
-  vi.stubGlobal('navigator', Object.create(globalThis.navigator ?? null, { language: { value: language } }));
-  onTestFinished(() => void vi.unstubAllGlobals());
+  const spy = vi.spyOn(navigator, 'language', 'get').mockReturnValue(language);
+  onTestFinished(() => spy.mockRestore());
   const rows = (await open()).collection<{ name: string }>('names');
   await rows.insertMany([{ name: 'Zebra' }, { name: 'apple' }]);
   expect(await rows.find({ orderBy: 'name', locale: language })).toMatchObject([{ name: 'apple' }, { name: 'Zebra' }]);

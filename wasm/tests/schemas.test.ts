@@ -3,7 +3,7 @@ import { add, defineCollection, defineSchema, increment, typed } from '@gossipst
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf, skipTime } from './cards.js';
-import { errorsOf, failure, meet, member, temporaryFolder, withRows } from './store.js';
+import { errorsOf, failure, lastingStorage, meet, member, withRows } from './store.js';
 
 it('gives defaults to functions, operators, queries and schemas', async () => {
   const store = await member();
@@ -224,7 +224,7 @@ it('lets the fields of an upsert win over those that the schema fills into a con
 });
 
 it('keeps a transaction without `await` in its place, although the schema makes it read', async () => {
-  const options = { storage: { directory: temporaryFolder() } };
+  const options = { storage: lastingStorage() };
   const store = await member(
     { ...options, schema: defineSchema({ collections: { rows: defineCollection(z.object({ text: z.string() })) } }) },
     'ordered',

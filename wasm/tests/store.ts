@@ -15,8 +15,10 @@ import {
 } from '@gossipstore/core';
 import type { Refusals } from '@gossipstore/core/inspect';
 import { connect } from '@gossipstore/core/testing';
-import { afterEach, expect } from 'vitest';
+import { afterEach, expect, inject } from 'vitest';
 import { openAsOwner } from './common-store.js';
+import { openAsFollower } from './hosts/follower.js';
+import type { Host } from './hosts/table.js';
 
 /** The `refused` counters of a new store. */
 export const NOTHING_REFUSED: Refusals = {
@@ -39,8 +41,16 @@ const opened: AnyStore[] = [];
 const folders: string[] = [];
 let names = 0;
 
+const host: Host | undefined = inject('host');
+/** The directory of the present test, on the host that has one. */
+let directory: string | undefined;
+
 afterEach(async () => {
-  await Promise.all(opened.splice(0).map((store) => store.close()));
+  const stores = opened.splice(0);
+  await Promise.all(stores.map((store) => store.close()));
+  const stored = new Set(host?.runsIn === 'chromium' ? stores.map(({ name }) => name) : []);
+  await Promise.all(Array.from(stored, (name) => GossipStore.forget(name, { discard: true })));
+  directory = undefined;
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
@@ -49,9 +59,7 @@ export async function open<S extends Schema = Schema>(
   options?: OpenOptions<S>,
   name = `store ${names++}`,
 ): Promise<GossipStore<S>> {
-  const store = await GossipStore.open(name, options);
-  opened.push(store);
-  return store;
+  return onHost(name, options, (options) => GossipStore.open(name, options));
 }
 
 /** Opens a replica of one common store, which only `connect` or `meet` joins to others. */
@@ -59,18 +67,43 @@ export async function member<S extends Schema = Schema>(
   options?: OpenOptions<S>,
   name = `store ${names++}`,
 ): Promise<GossipStore<S>> {
-  const store = await openAsOwner(name, { storage: 'memory', ...options });
+  return onHost<S>(name, options, (options) => openAsOwner(name, { storage: 'memory', ...options }));
+}
+
+/** Returns the option `storage` for the host of this project. */
+export function hostStorage(): OpenOptions['storage'] {
+  if (host?.storage !== 'directory') return host?.storage;
+  directory ??= temporaryFolder();
+  return { directory };
+}
+
+/** Returns a `storage` in which a closed store stays. */
+export function lastingStorage(): OpenOptions['storage'] {
+  return host?.runsIn === 'chromium' ? 'indexeddb' : { directory: temporaryFolder() };
+}
+
+/** Opens a store on the host of this project, if that has one, in place of the default or memory. */
+async function onHost<S extends Schema>(
+  name: string,
+  options: OpenOptions<S> | undefined,
+  open: (options: OpenOptions<S> | undefined) => Promise<GossipStore<S>>,
+): Promise<GossipStore<S>> {
+  const isMoved = host && !options?.account && [undefined, 'memory', host.storage].includes(options?.storage as string);
+  const openThere = () => open(isMoved ? { ...options, storage: hostStorage() } : options);
+  const store = await (isMoved && host.status.tab === 'follower' ? openAsFollower(name, openThere) : openThere());
   opened.push(store);
+  if (isMoved) expect(store.status).toMatchObject(host.status);
   return store;
 }
 
-/** Opens a store, and merges a backup into it. */
+/** Opens a store, and merges a backup into it. It is on the host of `options`, in all projects. */
 export async function imported(
   name: string,
   backup: Blob | Uint8Array | ArrayBuffer,
   options?: OpenOptions,
 ): Promise<GossipStore> {
-  const store = await open(options, name);
+  const store = await GossipStore.open(name, options);
+  opened.push(store);
   await store.import(backup);
   return store;
 }

@@ -1,6 +1,6 @@
 /** Views show only states that the store has had. */
 import { expect, it } from 'vitest';
-import { meet, member, temporaryFolder } from './store.js';
+import { lastingStorage, meet, member } from './store.js';
 
 it.each(['this', 'another'])(
   'updates all views before it notifies one, for a transaction of %s member',
@@ -25,7 +25,7 @@ it.each(['this', 'another'])(
 );
 
 it('shows a transaction as a whole in a first sync whose values arrive later', async () => {
-  const [ada, ben] = [await member(), await member({ storage: { directory: temporaryFolder() } })];
+  const [ada, ben] = [await member(), await member({ storage: lastingStorage() })];
   for (let n = 0; n < 66; n += 1) await ada.set(`big/${n}`, new Uint8Array(2 ** 20).fill(n));
   await ada.transaction((tx) => {
     tx.set('k/head', 1);

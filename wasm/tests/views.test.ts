@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { Table } from '../ts/views/table.js';
 import { Views } from '../ts/views/views.js';
 import type { Cell } from '../ts/views/window.js';
-import { member, open, temporaryFolder } from './store.js';
+import { lastingStorage, member, open } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {
   const store = await open();
@@ -130,7 +130,7 @@ it('ends the subscription of a listener whose first call throws', async () => {
 });
 
 it.each([false, true])('shows no guess for a counter beyond the limit of a view, reverse: %s', async (reverse) => {
-  const store = await open({ storage: { directory: temporaryFolder() } });
+  const store = await open({ storage: lastingStorage() });
   await Promise.all(Array.from({ length: 100 }, (_, n) => store.increment(`n/${100 + n}`, 100)));
   const list = store.view<number>({ prefix: 'n/', limit: 1, reverse });
   await list.ready;

@@ -131,7 +131,7 @@ class Schedule {
     const rows = new Map(model.rows);
     return async () => {
       this.#scene.isRestoring = true;
-      if (this.#dice.chance(0.5)) await this.#restoreWithFailover(backup);
+      if (this.#dice.chance(0.5) && this.#world.hasFrame) await this.#restoreWithFailover(backup);
       else await this.#client(this.#dice.pick(TABS)).store.restore(backup);
       model.keys.clear();
       model.rows.clear();
@@ -230,7 +230,7 @@ class Schedule {
 
   async #round(): Promise<void> {
     const dice = this.#dice;
-    const hasFailover = dice.chance(0.04);
+    const hasFailover = dice.chance(0.04) && this.#world.hasFrame;
     const areApart = hasFailover || dice.chance(0.4);
     if (areApart) this.#world.separate();
     else await this.#world.connect();

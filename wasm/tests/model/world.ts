@@ -1,6 +1,6 @@
 /**
  * Three members in one page. The first is stored in IndexedDB and has two tabs: this page, which
- * leads, and a frame. The others are in memory.
+ * leads, and a frame. The others are in memory. In Node, two openings stand for the two tabs.
  */
 
 import type * as Core from '@gossipstore/core';
@@ -46,7 +46,13 @@ export async function skipTime(ms = 1_000): Promise<void> {
 /** Runs the garbage collector of the page and its frames. The test provides it. */
 export const collectGarbage = () => (globalThis as unknown as { collectGarbage(): Promise<void> }).collectGarbage();
 
+/** The option `storage` of the first member. Only the test in Node sets it. */
+const storage = () => (globalThis as { storageOfModel?: Core.OpenOptions['storage'] }).storageOfModel;
+
+const window = globalThis as unknown as Window;
+
 export class World {
+  readonly hasFrame = 'document' in globalThis;
   /** The page, the frame, and the two other members. */
   readonly tabs: Tab[] = [];
   /** The errors that belong to no call. */
@@ -82,6 +88,10 @@ export class World {
   }
 
   async openFrame(): Promise<void> {
+    if (!this.hasFrame) {
+      this.tabs[FRAME] = await this.#open(window, this.#name, {});
+      return;
+    }
     const frame = document.body.appendChild(Object.assign(document.createElement('iframe'), { src: '/tab' }));
     await new Promise((resolve) => frame.addEventListener('load', resolve));
     this.#frame = frame;
@@ -150,7 +160,7 @@ export class World {
     ]);
     const schema: Core.Schema = core.defineSchema({ collections });
     const store = await (name === this.#name
-      ? core.GossipStore.open(name, { ...OPTIONS, ...options, schema })
+      ? core.GossipStore.open(name, { ...OPTIONS, storage: storage(), ...options, schema })
       : core.GossipStore.join(this.#invitation, { ...OPTIONS, name, ...options, schema }));
     store.addEventListener('error', ({ error }) => this.errors.push(error));
     for (const type of ['error', 'unhandledrejection'] as const) {
