@@ -34,3 +34,45 @@ it('reports a store that cannot be opened only to its callers', async () => {
   await new Promise((resolve) => setTimeout(resolve));
   await expect(storage.get('token')).rejects.toThrow('no store');
 });
+
+it.each(['users', undefined])('refuses a second namespace beside %s', async (namespace) => {
+  const store = new KeyvGossip(await member());
+  const first = new Keyv({ store, namespace });
+  await first.set('1', 'a user');
+  expect(() => new Keyv({ store, namespace: 'orders' })).toThrow('new KeyvGossip');
+  expect([await first.get('1'), await new Keyv({ store, namespace }).get('1')]).toEqual(['a user', 'a user']);
+});
+
+it.each(['a', undefined])('gives the results of a Map for all methods, in the namespace %s', async (namespace) => {
+  const run = async (store: object) => {
+    const cache = new Keyv({ store, namespace });
+    const entries = async () => (await Array.fromAsync(cache.iterator())).sort();
+    return [
+      await cache.set('a', { n: 1n, bytes: Buffer.from('x') }),
+      await cache.setMany([
+        { key: 'b', value: null },
+        { key: 'c/d', value: 0, ttl: 60_000.5 },
+        { key: '', value: false },
+        { key: 'e', value: '', ttl: Number.MAX_SAFE_INTEGER },
+      ]),
+      await cache.set('f', 1, Number.POSITIVE_INFINITY),
+      await cache.setRaw('g', { value: 1, expires: 1 }),
+      await cache.setManyRaw([{ key: 'h', value: { value: 2 } }]),
+      await cache.getMany(['a', 'b', 'none', 'g']),
+      await cache.getRaw('h'),
+      await cache.getManyRaw(['b', 'none']),
+      await cache.hasMany(['b', 'none']),
+      await entries(),
+      await cache.deleteMany(['a', 'none']),
+      await cache.delete('b'),
+      await cache.delete('b'),
+      Object.assign(cache, { namespace: 'renamed' }).namespace,
+      await cache.set('i', 1),
+      await entries(),
+      await cache.clear(),
+      await entries(),
+      await cache.disconnect(),
+    ];
+  };
+  expect(await run(new KeyvGossip(await member()))).toEqual(await run(new Map()));
+});

@@ -2,7 +2,7 @@
 import { gossipCollectionOptions } from '@gossipstore/core/tanstack-db';
 import { count, createCollection, createLiveQueryCollection, eq } from '@tanstack/db';
 import { expect, it } from 'vitest';
-import { open } from './store.js';
+import { open, temporaryFolder } from './store.js';
 
 interface Todo {
   text: string;
@@ -60,4 +60,45 @@ it('copies an item, applies mutations of one turn in their order, and reports a 
   ]);
   const refused = todos.insert({ id: 'long', text: 'x'.repeat(2 ** 24 + 1), list: 'home' });
   await expect(refused.isPersisted.promise).rejects.toMatchObject({ code: 'TooLarge' });
+});
+
+it('fails to load from a store that is closed meanwhile', async () => {
+  const store = await open({ relays: [], storage: { directory: temporaryFolder() } });
+  const rows = store.collection('rows');
+  await rows.insertMany(Array.from({ length: 2_500 }, () => ({})));
+  const todos = createCollection(gossipCollectionOptions(rows));
+  const preloaded = expect(todos.preload()).rejects.toMatchObject({ code: 'Closed' });
+  await store.close();
+  await preloaded;
+  expect(todos.status).toBe('error');
+});
+
+it('loads again after a cleanup, also after one during the load', async () => {
+  const rows = (await open({ relays: [], storage: 'memory' })).collection('rows');
+  await rows.insert({ id: 'a' });
+  const todos = createCollection({ ...gossipCollectionOptions(rows), startSync: true });
+  await todos.cleanup();
+  await rows.insert({ id: 'b' });
+  expect(todos.status).toBe('cleaned-up');
+  await todos.preload();
+  expect([...todos.keys()]).toEqual(['a', 'b']);
+});
+
+it('stores the changes inside a draft, and a removed property', async () => {
+  type Task = { list: number[]; tags: Set<string>; place: { x: number; y: number }; note?: string };
+  const rows = (await open({ relays: [], storage: 'memory' })).collection<Task>('rows');
+  await rows.insert({ id: 'a', list: [1], tags: new Set(['x']), place: { x: 1, y: 1 }, note: 'soon' });
+  const tasks = createCollection(gossipCollectionOptions(rows));
+  await tasks.preload();
+  await tasks.update('a', (draft) => {
+    draft.list.push(2);
+    draft.tags.add('y');
+    draft.place.x = 2;
+    delete draft.note;
+  }).isPersisted.promise;
+  const changed = { list: [1, 2], tags: new Set(['x', 'y']), place: { x: 2, y: 1 } };
+  for (const row of [await rows.get('a'), tasks.get('a')]) {
+    expect(row).toMatchObject(changed);
+    expect(row).not.toHaveProperty('note');
+  }
 });

@@ -13,6 +13,7 @@ type Item<T> = T & { id: string };
 /**
  * Returns the options for `createCollection`. Changes go both ways, at once. A mutation counts as
  * persisted when it is durable on this device. The collection is ready once the store has arrived.
+ * `preload` rejects if the rows cannot be read, or there are none and the store cannot arrive.
  */
 export function gossipCollectionOptions<T extends object, New>(
   rows: Collection<T, New>,
@@ -22,7 +23,7 @@ export function gossipCollectionOptions<T extends object, New>(
     getKey: ({ id }) => id,
     sync: {
       rowUpdateMode: 'full',
-      sync({ begin, write, commit, markReady }) {
+      sync({ begin, write, commit, markReady, markError }) {
         const view = rows.view();
         const ids = new Set<string>();
         const stop = view.subscribe((_, { changed, removed }) => {
@@ -34,8 +35,10 @@ export function gossipCollectionOptions<T extends object, New>(
           for (const key of removed) if (ids.delete(key)) write({ type: 'delete', key });
           commit();
         });
-        // The store reports a view that cannot be loaded.
-        view.ready.then(() => (view as unknown as Arriving).arrival.settled()).then(markReady, markReady);
+        const { arrival } = view as unknown as Arriving;
+        const onSettled = () =>
+          typeof arrival.state === 'string' || ids.size > 0 ? markReady() : markError(arrival.state);
+        view.ready.then(() => arrival.settled()).then(onSettled, markError);
         return stop;
       },
     },
