@@ -57,6 +57,17 @@ it('downloads the preloaded engine once, and before the script has arrived', asy
   expect(urls.filter((url) => url.endsWith('.wasm'))).toHaveLength(1);
 });
 
+it.each([5, 7])('puts the script outside of comments, with the nonce, in Vite %i', async (major) => {
+  const root = createApp('.', '');
+  const head =
+    '<head><!-- <link rel="icon" href="icon.svg"> --><script type="module" src="/src/main.js"></script></head>';
+  writeFileSync(join(root, 'index.html'), `<!doctype html><html>${head}</html>`);
+  const plugins = [preloadEngine({ compress: false })];
+  await (await vite(major)).build({ root, configFile: false, logLevel: 'error', html: { cspNonce: 'N' }, plugins });
+  const html = readFileSync(join(root, 'dist/index.html'), 'utf8');
+  expect(html.replace(/<!--.*?-->/gs, '')).toMatch(/<script nonce="N">self\[/);
+});
+
 it('writes compressed files, and warns if there is no page to preload from', async () => {
   const { build, createLogger } = await vite(7);
   const root = createApp('.', '');

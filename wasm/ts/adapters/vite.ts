@@ -54,12 +54,12 @@ export function preloadEngine({ compress = true }: { compress?: boolean } = {}):
     configResolved(config: { base: string }) {
       base = config.base;
     },
-    transformIndexHtml(html: string, page: Page) {
+    transformIndexHtml(_: string, page: Page) {
       hasPages = true;
       const file = findEngine(page);
       const root = ['', './'].includes(base) ? '../'.repeat(page.path.split('/').length - 2) : base;
       // Before the styles, for which a script would wait.
-      return file ? html.replace(/(?=<script\b|<link\b)/, () => scriptFor(root + file)) : html;
+      return file ? [{ tag: 'script', children: scriptFor(root + file), injectTo: 'head-prepend' }] : [];
     },
     async writeBundle(this: { warn(message: string): void }, { dir }: { dir?: string }, bundle: Bundle) {
       // The bundle for a server has no engine.
@@ -102,5 +102,5 @@ function findEngine({ chunk, bundle = {} }: Page): string | undefined {
 /** Safari would download the file of a `<link rel="preload">` twice. See `takePreloaded`. */
 function scriptFor(path: string): string {
   const key = `Symbol.for("gossipstore "+new URL(${JSON.stringify(path)},document.baseURI))`;
-  return `<script>self[${key}]=fetch(${JSON.stringify(path)},{priority:"low"}).catch(()=>{})</script>`;
+  return `self[${key}]=fetch(${JSON.stringify(path)},{priority:"low"}).catch(()=>{})`;
 }
