@@ -368,7 +368,9 @@ it.each([true, false])('links a device only if the person confirms its words (%s
   let compared: readonly string[] = [];
   let newcomer: Promise<unknown> | undefined;
   const isLinked = await account.linkDevice({
+    page: 'https://app.example.org/#/link',
     onLink(link) {
+      expect(link).toMatch(/^https:\/\/app\.example\.org\/#\/link\?device=[^&]+$/);
       const signedIn = signIn({ link, onWords: (words) => (shown = words) });
       newcomer = signedIn.then(namesOf, ({ code }) => code);
     },

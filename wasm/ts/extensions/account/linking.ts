@@ -72,7 +72,7 @@ export async function offerAccount(session: Session, options: LinkDeviceOptions,
   return withStore(opening, async (channel) => {
     const link = await channel.link({ role: 'writer', uses: 1, ttl: LINK_TTL_MS, page });
     const invitation = readField(link, 'join') as string;
-    const [address] = link.split('#');
+    const address = withoutField(link, 'join');
     onLink(address ? withField(address, LINK_FIELD, invitation) : `#${LINK_FIELD}=${invitation}`);
     const until = waiter(channel, signals);
     await until(() => channel.status.peers[0]);
