@@ -52,6 +52,7 @@ describe('values that cannot be stored', () => {
     ['promise', { later: Promise.resolve(1) }, 'value.later is a promise'],
     ['WeakMap', new WeakMap(), 'value is an instance of WeakMap, which cannot be stored; store a Map'],
     ['RegExp', /x/, 'value is an instance of RegExp'],
+    ['Temporal value', Reflect.get(globalThis, 'Temporal').Now.plainDateISO(), 'store its toString()'],
     ['Error', new Error('x'), 'value is an instance of Error'],
     ['DataView', new DataView(new ArrayBuffer(1)), 'value is an instance of DataView'],
     ['boxed number', Object(1), 'value is an instance of Number'],

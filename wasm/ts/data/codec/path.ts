@@ -64,6 +64,8 @@ function describeObject(value: { constructor?: { name?: unknown }; nodeType?: un
     return { kind: `a DOM node (${name})`, remedy: 'store its content, such as its text' };
   }
   if (typeof value.then === 'function') return { kind: 'a promise', remedy: 'await it and store its result' };
+  if (Object.prototype.toString.call(value).startsWith('[object Temporal.'))
+    return { kind: `an instance of Temporal.${name}`, remedy: 'store its toString(), which sorts for plain dates' };
   return {
     kind: name === undefined ? 'an object with a prototype of its own' : `an instance of ${name}`,
     remedy: REMEDIES.get(name ?? '') ?? 'store a plain object with the fields that matter',
