@@ -132,3 +132,17 @@ it('stores the typing of an editor whose cleanup destroys the document', async (
   expect(await textOf(store)).toBe('Three leeks');
   page.unmount();
 });
+
+it('replaces the members and the list of stores by the error of a sign-out', async () => {
+  const { account } = await signUp(relay.device(), 'Ada');
+  const store = await GossipStore.open('notes', { account });
+  function App() {
+    const lives = useView<readonly unknown[]>([store.members, account.stores, store.presence.others]);
+    return lives.map(({ data, error }) => error?.code ?? data?.length ?? 'loading').join();
+  }
+  const page = await render(<App />);
+  await shows(page, '1,1,0');
+  await act(() => account.signOut());
+  await shows(page, 'SignedOut,SignedOut,SignedOut');
+  page.unmount();
+});

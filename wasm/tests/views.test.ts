@@ -5,6 +5,7 @@
 import { between } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
+import { Arrival } from '../ts/views/arrival.js';
 import { Table } from '../ts/views/table.js';
 import { Views } from '../ts/views/views.js';
 import type { Cell } from '../ts/views/window.js';
@@ -156,4 +157,25 @@ it('knows `hasMore` when `loadMore` or a write resolves', async () => {
   await shrunk.ready;
   await Promise.all(shrunk.current.slice(0, 16).map(({ id }) => rows.delete(id)));
   expect([shrunk.current.length, shrunk.hasMore]).toEqual([50, false]);
+});
+
+it('does not call a subscriber that another one has unsubscribed', async () => {
+  const store = await open();
+  const view = store.view('k');
+  await view.ready;
+  const seen: unknown[] = [];
+  view.subscribe((value) => value && unsubscribe());
+  const unsubscribe = view.subscribe((value) => seen.push(value));
+  await store.set('k', 1);
+  expect(seen).toEqual([undefined]);
+});
+
+it.each(['fails', 'is ended by `close`'])('has not arrived if showing the first sync %s', async (outcome) => {
+  const ended = new AbortController();
+  const error = new Error(outcome);
+  const catchUp = async () => (outcome === 'fails' ? Promise.reject(error) : ended.abort(error));
+  const arrival = new Arrival({ arrived: false, access: 'writer' } as never, ended.signal, catchUp);
+  arrival.onStatus({ arrived: true } as never);
+  await arrival.settled();
+  expect(arrival.state).toBe(error);
 });

@@ -28,11 +28,13 @@ export interface Presence<P = unknown> extends Pick<PresenceChannel<P>, 'value' 
 }
 
 /** Returns the presence of one opening. */
-export function presenceOf(presences: Presences, validator: StandardSchema | undefined): Presence {
+export function presenceOf(presences: Presences, validator: StandardSchema | undefined, ended?: AbortSignal): Presence {
   const main = presences.channel('');
+  const others = validator ? validOnly(main.others, validator) : main.others;
   return Object.freeze({
     id: presences.id,
-    others: validator ? validOnly(main.others, validator) : main.others,
+    // Openings share the channel, and each has its own signal for `useView`.
+    others: Object.freeze(Object.create(others, { ended: { value: ended } })),
     get value() {
       return main.value;
     },

@@ -14,44 +14,44 @@ export class Arrival {
   readonly #catchUp: () => Promise<unknown>;
   /** An error says why the store cannot arrive. */
   state: 'awaited' | 'catchingUp' | 'shown' | GossipStoreError;
-  /** Set once the data must leave the screen: the account is locked or gone, or the store is. */
-  withdrawn: GossipStoreError | undefined;
-  #hasEnded = false;
+  /** The signal of the store. */
+  readonly ended: AbortSignal;
 
   /** @param catchUp resolves when the views show all that the engine has */
-  constructor(status: Status, catchUp: () => Promise<unknown>) {
+  constructor(status: Status, ended: AbortSignal, catchUp: () => Promise<unknown>) {
+    this.ended = ended;
     this.#catchUp = catchUp;
     this.state = status.arrived ? 'shown' : 'awaited';
     this.onStatus(status);
+    ended.addEventListener('abort', () => this.#set(this.#isAwaited ? ended.reason : this.state));
   }
 
   /** Resolves when the views show the first sync, or the store cannot arrive. */
   async settled(): Promise<void> {
-    while (this.state === 'awaited' || this.state === 'catchingUp') {
+    while (this.#isAwaited) {
       let stop = () => {};
       await new Promise<void>((resolve) => (stop = this.listeners.add(resolve)));
       stop();
     }
   }
 
-  /** Handles the end of the store. */
-  end(error: GossipStoreError): void {
-    this.#hasEnded = true;
-    if (['Locked', 'SignedOut', 'Forgotten', 'StorageLost'].includes(error.code)) this.withdrawn = error;
-    this.#set(this.state === 'awaited' ? error : this.state);
-  }
-
   onStatus(status: Status): void {
-    if (this.#hasEnded || this.state === 'shown' || this.state === 'catchingUp') return;
+    if (this.ended.aborted || this.state === 'shown' || this.state === 'catchingUp') return;
     if (status.arrived) {
       // The status may overtake the changes, which wait for the disk.
       this.#set('catchingUp');
-      const onShown = () => this.#set('shown');
-      Promise.resolve().then(this.#catchUp).then(onShown, onShown);
+      const onSettled = (state: Arrival['state']) => this.ended.aborted || this.#set(state);
+      Promise.resolve()
+        .then(this.#catchUp)
+        .then(() => onSettled('shown'), onSettled);
     } else {
       const next = (isShutOut(status.access) && accessErrors(status)[0]) || 'awaited';
       if (String(next) !== String(this.state)) this.#set(next);
     }
+  }
+
+  get #isAwaited(): boolean {
+    return this.state === 'awaited' || this.state === 'catchingUp';
   }
 
   #set(state: Arrival['state']): void {

@@ -22,7 +22,8 @@ export class Listeners {
   notify(): void {
     for (const listener of [...this.#listeners]) {
       try {
-        listener();
+        // An earlier listener may have removed it.
+        if (this.#listeners.has(listener)) listener();
       } catch (error) {
         // An error in a listener must not affect other listeners or the store. It is reported as an
         // uncaught error.

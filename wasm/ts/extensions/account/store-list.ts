@@ -127,6 +127,7 @@ export class StoreList implements View<readonly AccountStore[]> {
   readonly #listeners = new Listeners();
   #current = this.initial;
   readonly #ended = new AbortController();
+  readonly ended = this.#ended.signal;
 
   get current(): readonly AccountStore[] {
     return this.#current;
@@ -145,7 +146,7 @@ export class StoreList implements View<readonly AccountStore[]> {
         resolve(this.#current);
       });
     });
-    return unlessAborted(loaded, this.#ended.signal);
+    return unlessAborted(loaded, this.ended);
   }
 
   readonly subscribe = (listener: (current: readonly AccountStore[]) => void): (() => void) => {

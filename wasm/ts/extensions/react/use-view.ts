@@ -3,10 +3,15 @@ import type { GossipStoreError, View } from '../../replicated-store.js';
 import type { LiveView } from '../../views/view.js';
 import { failed, type Live, LOADING, loaded, type Observer, useEach } from './live.js';
 
-type AnyView = View<unknown> & Partial<Pick<LiveView<unknown, unknown>, 'arrival' | 'hasFilter' | 'hasMore' | 'total'>>;
+type AnyView = View<unknown> & { readonly ended?: AbortSignal } & Partial<
+    Pick<LiveView<unknown, unknown>, 'arrival' | 'hasFilter' | 'hasMore' | 'total'>
+  >;
 
 /** How many views with a filter may be loaded and replaced in a row, without being rendered. */
 const WASTED_VIEWS_MAX = 20;
+
+/** The reasons for the end of a store after which its data must leave the screen. */
+const WITHDRAWN = ['Locked', 'SignedOut', 'Forgotten', 'StorageLost'];
 
 const errors = new WeakMap<AnyView, GossipStoreError>();
 const results = new WeakMap<AnyView, { readonly live: Live<unknown>; readonly inputs: readonly unknown[] }>();
@@ -15,7 +20,9 @@ const VIEW: Observer<AnyView, Live<unknown>> = {
   subscribe(view, listener) {
     view.ready.catch((error) => errors.set(view, error) && listener());
     const stops = [view.subscribe(listener), view.arrival?.listeners.add(listener)];
+    view.ended?.addEventListener('abort', listener);
     return () => {
+      view.ended?.removeEventListener('abort', listener);
       for (const stop of stops) stop?.();
     };
   },
@@ -35,7 +42,7 @@ const VIEW: Observer<AnyView, Live<unknown>> = {
  * Renders a view, or each in an array; also when its `hasMore` or `total` changes. It is `loading`
  * without a view, before that is read, and while it is empty in a store that has not arrived. If
  * the store cannot arrive, as after a refused invitation, `error` says why. It also takes the place
- * of rows and keys when the store is forgotten, or its account is locked or signed out.
+ * of the data when the store is forgotten, or its account is locked or signed out.
  *
  * Equal queries share a view, so they may be inline. Keep one with a `filter` by `useMemo`.
  */
@@ -47,8 +54,9 @@ export function useView(views: AnyView | undefined | readonly (AnyView | undefin
 }
 
 function liveOf(view: AnyView): Live<unknown> {
-  const error = errors.get(view);
-  if (view.arrival?.withdrawn) return failed(view.arrival.withdrawn);
+  const reason: GossipStoreError | undefined = (view.ended ?? view.arrival?.ended)?.reason;
+  if (reason && WITHDRAWN.includes(reason.code)) return failed(reason);
+  const error = errors.get(view) ?? reason;
   if (!view.loaded) return error ? failed(error) : LOADING;
   const { current, initial, arrival } = view;
   if (!arrival || arrival.state === 'shown') return loaded(current);

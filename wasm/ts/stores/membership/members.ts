@@ -76,6 +76,8 @@ const RANKS = ['admin', 'writer', 'reader'];
 export class Members implements View<readonly Member[]> {
   readonly initial: readonly Member[] = Object.freeze([]);
   readonly loaded = true;
+  /** @internal The signal of the store. */
+  readonly ended: AbortSignal;
   readonly #change: (change: MemberChange) => Promise<unknown>;
   readonly #metadata: Metadata;
   readonly #pending: PendingWrites;
@@ -95,8 +97,9 @@ export class Members implements View<readonly Member[]> {
   constructor(
     list: MemberList,
     change: (change: MemberChange) => Promise<unknown>,
-    { metadata, pending }: { metadata: Metadata; pending: PendingWrites },
+    { metadata, pending, ended }: { metadata: Metadata; pending: PendingWrites; ended: AbortController },
   ) {
+    this.ended = ended.signal;
     this.#change = change;
     this.#metadata = metadata;
     this.#pending = pending;

@@ -47,7 +47,6 @@ export function assemble(
   const { host, shared, state, place, unstoredEdits } = acquired;
   const { scheduler } = host;
   const definition = (schema ?? {}) as SchemaDefinition;
-  const presence = presenceOf(acquired.presence, definition.presence);
   const { limits, me } = state.opened;
   const environment = simulation?.environment ?? SYSTEM;
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
@@ -55,10 +54,12 @@ export function assemble(
   const status = new StatusTracker(toStatus(state.status), (status) => target.dispatchEvent(new StatusEvent(status)));
   /** Aborts when this opening ends, with the reason. All that waits follows it. */
   const ended = new AbortController();
+  const presence = presenceOf(acquired.presence, definition.presence, ended.signal);
   const pending = new PendingWrites(status, ended.signal);
   const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
   const arrival: Arrival = new Arrival(
     state.status,
+    ended.signal,
     async () => views.isEmpty || writer.commit({ writes: [], reads: {} }),
   );
   const views = new Views(state.revision, watched, arrival, reportError);
@@ -129,10 +130,7 @@ export function assemble(
     call: (request) => scheduler.call(request),
     subscribe: (listener) => host.subscribe(listener),
   };
-  ended.signal.addEventListener('abort', () => {
-    arrival.end(ended.signal.reason);
-    streams.end(ended.signal.reason);
-  });
+  ended.signal.addEventListener('abort', () => streams.end(ended.signal.reason));
   const opening = { name, schema, presence, host, shared, state, place, simulation };
   return {
     ...base,
