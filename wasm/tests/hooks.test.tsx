@@ -116,6 +116,29 @@ it('renders one URL for each file, and revokes it', async () => {
   expect([...urls].map(resolveObjectURL)).toEqual([undefined, undefined]);
 });
 
+it('reads a file again from the store that was opened in place of a closed one', async () => {
+  const first = await member();
+  const second = await member({}, first.name);
+  await first.set('photo', new Blob(['photo']));
+  const [closed, current] = [await first.get<StoredFile>('photo'), await second.get<StoredFile>('photo')];
+  await first.close();
+  function Photo({ file }: { file: StoredFile | undefined }) {
+    const { url, error } = useFileUrl(file);
+    return url ? 'shown' : error ? 'failed' : 'loading';
+  }
+  const page = await render(<Photo file={closed} />);
+  await shows(page, 'failed');
+  await act(async () =>
+    page.update(
+      <StrictMode>
+        <Photo file={current} />
+      </StrictMode>,
+    ),
+  );
+  await shows(page, 'shown');
+  await act(async () => page.unmount());
+});
+
 it('opens a store once for each key, and closes it after its last component', async () => {
   const opened: Awaited<ReturnType<typeof open>>[] = [];
   const openNamed = async (name: string) => {

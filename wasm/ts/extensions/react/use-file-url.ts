@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'react';
+import { useEffect, useRef, useState } from 'react';
 import type { BlobOptions, StoredFile } from '../../data/values/stored-file.js';
 
 /** The result of `useFileUrl`. */
@@ -29,7 +29,12 @@ export function useFileUrl(
 ): FileUrl {
   const [state, setState] = useState({ ...NO_URL, id: '' });
   const id = file?.id;
-  // All objects of one id have the same bytes.
+  // All objects of one id have the same bytes, but they may read them from different stores.
+  const source = useRef<{ file: typeof file; retry?: (() => void) | undefined }>({ file }).current;
+  useEffect(() => {
+    source.file = file;
+    source.retry?.();
+  }, [file]);
   useEffect(() => {
     if (!file) return;
     const abort = new AbortController();
@@ -37,9 +42,12 @@ export function useFileUrl(
     const update = (change: Partial<FileUrl>) => signal.aborted || setState({ ...NO_URL, ...change, id: file.id });
     let url: string | undefined;
     let retry: ReturnType<typeof setTimeout> | undefined;
-    const load = async () => {
+    const load = async (): Promise<void> => {
+      const tried = source.file as StoredFile;
+      source.retry = undefined;
+      clearTimeout(retry);
       try {
-        const blob = await file.blob({
+        const blob = await tried.blob({
           allowScripts,
           signal,
           onProgress: (done, total) => update({ progress: done / total }),
@@ -47,6 +55,9 @@ export function useFileUrl(
         if (!signal.aborted) url = URL.createObjectURL(blob);
         update({ url, progress: 1 });
       } catch (error) {
+        if (signal.aborted) return;
+        if (source.file !== tried) return load();
+        source.retry = load;
         update({ error: error as Error });
         if ((error as { code?: string }).code === 'FileUnavailable') retry = setTimeout(load, FILE_RETRY_DELAY_MS);
       }
@@ -54,6 +65,7 @@ export function useFileUrl(
     void load();
     return () => {
       abort.abort();
+      source.retry = undefined;
       clearTimeout(retry);
       if (url) URL.revokeObjectURL(url);
       setState({ ...NO_URL, id: '' });
