@@ -2,7 +2,7 @@
 import { KeyvGossip } from '@gossipstore/core/keyv';
 import Keyv from 'keyv';
 import { expect, it, vi } from 'vitest';
-import { member } from './store.js';
+import { collect, member } from './store.js';
 
 it.each([{}, { namespace: undefined }, { namespace: '' }, { namespace: 'a' }])(
   'clears its own entries and no others, with the options %j',
@@ -46,10 +46,10 @@ it.each(['users', undefined])('refuses a second namespace beside %s', async (nam
 it.each(['a', undefined])('gives the results of a Map for all methods, in the namespace %s', async (namespace) => {
   const run = async (store: object) => {
     const cache = new Keyv({ store, namespace });
-    const entries = async () => (await Array.fromAsync(cache.iterator())).sort();
+    const entries = async () => (await collect(cache.iterator())).sort();
     return [
       await cache.set('a', { n: 1n, bytes: Buffer.from('x') }),
-      await cache.setMany([
+      await cache.setMany<unknown>([
         { key: 'b', value: null },
         { key: 'c/d', value: 0, ttl: 60_000.5 },
         { key: '', value: false },

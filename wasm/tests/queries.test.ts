@@ -125,11 +125,11 @@ it.each<[where: object, remedy: string]>([
   [{ OR: [{ likes: 1 }, { likes: 2 }] }, 'filter'],
   [{ NOT: { likes: 1 } }, 'filter'],
   [{ 'address.city': 'Bonn' }, 'filter'],
-  [{ labels: 'x' }, '{ has: … }'],
-  [{ labels: { in: ['x'] } }, '{ has: … }'],
-  [{ labels: { not: 'x' } }, '{ has: … }'],
+  [{ tags: 'x' }, '{ has: … }'],
+  [{ tags: { in: ['x'] } }, '{ has: … }'],
+  [{ tags: { not: 'x' } }, '{ has: … }'],
 ])('refuses %o, and names the remedy', async (where, remedy) => {
-  const { cards } = await person({ defaults: { labels: new Set() } });
+  const { cards } = await person({ defaults: { tags: new Set() } });
   for (const method of ['view', 'find', 'count'] as const)
     expect((await failure('InvalidOptions', () => cards[method]({ where }))).message).toContain(remedy);
 });
@@ -362,12 +362,15 @@ it.each([1, 9])('finds the rows that another opening moves backwards between the
   const count = 2_500;
   await other.insertMany(Array.from({ length: count }, (_, rank) => ({ id: `r${rank}`, rank })));
   let moved = 0;
+  let limit = moves;
   // It is called for each row of a page, so the move comes before the next page.
   const filter = ({ id }: { id: string }) => {
-    if (id === 'r0' && moved < moves) void other.update(`r${count - ++moved}`, { rank: -1 });
+    if (id === 'r0' && moved < limit) void other.update(`r${count - ++moved}`, { rank: -1 });
     return true;
   };
   expect(await store.collection('rows').find({ orderBy: 'rank', filter })).toHaveLength(count);
+  limit += moves;
+  expect(await store.collection('rows').count({ orderBy: 'rank', filter })).toBe(count);
 });
 
 it.each(['C', 'en-US@posix'])('sorts by the default locale if the browser reports %s', async (language) => {

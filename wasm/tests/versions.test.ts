@@ -4,7 +4,7 @@ import { createNetwork } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf } from './cards.js';
-import { meet, member, withRows } from './store.js';
+import { collect, errorsOf, meet, member, withRows } from './store.js';
 
 const OLD = defineCollection(typed<{ title: string; tag: string }>());
 const NEW = defineCollection(typed<{ title: string; tags: Set<string> }>(), {
@@ -58,7 +58,8 @@ it('an old version learns of a row that its view does not select', async () => {
 });
 
 const tags = new Set(['food']);
-type NewRows = Awaited<ReturnType<typeof withRows<typeof NEW.$row, { title: string; tags?: Set<string> }>>>;
+const withNewRows = (store: Parameters<typeof withRows>[0]) => withRows(store, NEW);
+type NewRows = Awaited<ReturnType<typeof withNewRows>>;
 
 it.each<[string, (app: NewRows) => Promise<unknown>]>([
   ['an update', ({ rows }) => rows.update('a', { tags })],
@@ -81,7 +82,7 @@ it.each<[string, (app: NewRows) => Promise<unknown>]>([
   await ada.collection('rows').insert({ id: 'a', title: 'Soup', tag: 'soup' });
   const script = await member({ schema: defineSchema({ collections: { rows: OLD } }) });
   const other = await member({ schema: defineSchema({ collections: { other: OLD } }) });
-  const app = await withRows(ada, NEW);
+  const app = await withNewRows(ada);
   await app.rows.find();
   await meet(ada, script);
   expect(script.status.outdated).toBe(false);
@@ -253,4 +254,17 @@ it('shows the output of a validator that accepts a stored value of another type'
   const lenient = z.object({ title: z.string().catch(''), dates: z.array(z.coerce.date()) });
   const { rows } = await withRows(store, defineCollection(lenient));
   expect(fieldsOf(await rows.get('r'))).toEqual({ title: '', dates: [new Date(0)] });
+});
+
+it('keeps the list of upgrades out of the keys, and reports no error for it at `close`', async () => {
+  const ada = await member();
+  const errors = errorsOf(ada);
+  const { store, rows } = await withRows(ada, NEW);
+  await rows.insert({ id: 'a', title: 'Salad' });
+  await rows.delete('a');
+  expect([store.size, await collect(store.keys())]).toEqual([0, []]);
+  const closed = ada.close();
+  ada.collection('rows');
+  await closed;
+  expect(errors).toEqual([]);
 });

@@ -53,8 +53,8 @@ export class UsedUpgrades {
   /** Keeps the list up to date from now on. Resolves after the first attempt to read it. */
   follow(): Promise<void> {
     if (this.#firstRead) return this.#firstRead;
-    const { watched, views } = this.#store;
-    const read = () => this.#read().catch((error) => views.reportError(error));
+    const { watched, views, scheduler } = this.#store;
+    const read = () => this.#read().catch((error) => void (scheduler.isClosed || views.reportError(error)));
     watched.add(collectionPrefix(COLLECTION));
     this.#store.onHostEvent((event) => {
       const changes = event.event === 'changed' && event.collections.find((one) => one.collection === COLLECTION);

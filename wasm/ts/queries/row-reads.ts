@@ -20,7 +20,7 @@ import { compareBytes } from './sort-key.js';
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_ROWS_MIN = 64;
 
-/** How often `find` reads an index that changes meanwhile. */
+/** How often a query reads an index that changes meanwhile. */
 const INDEX_ATTEMPTS_MAX = 2;
 
 const LIST: Projection<readonly unknown[], unknown> = {
@@ -41,6 +41,12 @@ function numberOf(object: object | undefined): number | undefined {
 
 /** Returns the request for a page of some size, after a position. */
 type RequestOf = (size: number, after?: string) => RowQueryRequest;
+
+/** The plan of a query, and the one that reads in the order of the ids. */
+interface Plans {
+  readonly planned: QueryPlan;
+  readonly byId: QueryPlan;
+}
 
 /** Returns the item for a row, or `undefined` to leave it out. */
 type Select<Item> = (cell: RowCell, isDeleted: boolean) => Item | undefined;
@@ -80,27 +86,11 @@ export class RowReads {
   }
 
   async find(options: Query<Fields> | undefined): Promise<object[]> {
-    const checked = checkOptions('find', options, QUERY_OPTIONS);
-    const planned = this.#query('find', checked);
-    // Made now, because the caller may change its options later.
-    const byId = planned.usesIndexOrder && new QueryPlan('find', this.#collection, this.#format, checked, true);
-    let query = planned;
-    const rows = await this.#inTurn(async () => {
-      for (let attempt = 1; ; attempt += 1) {
-        const { items, hasChanged } = await this.#readPages(
-          (size, after) => query.request('rows', size, after),
-          query.collation ? Number.POSITIVE_INFINITY : query.limit,
-          (cell) => this.#rowOf(cell, query),
-        );
-        // Between two pages, another member may have moved a row to a position that was passed.
-        // Ids never move, so a busy store is at last read in their order, and sorted here.
-        if (!hasChanged || !byId || query === byId) return items;
-        if (attempt === INDEX_ATTEMPTS_MAX) query = byId;
-      }
-    });
+    const plans = this.#plans('find', options);
+    const { query, items } = await this.#inTurn(() => this.#readSelected(plans, (row) => row));
     const { collation, limit } = query;
-    if (!collation) return rows.map((row) => this.#asReturned(row));
-    const placed = rows.map((row) => ({ row, position: collation.positionOf(row as Fields) }));
+    if (!collation) return items.map((row) => this.#asReturned(row));
+    const placed = items.map((row) => ({ row, position: collation.positionOf(row as Fields) }));
     return placed
       .sort((a, b) => collation.compare(a.position, b.position))
       .slice(0, limit)
@@ -108,18 +98,18 @@ export class RowReads {
   }
 
   async count(options: Query<Fields> | undefined): Promise<number> {
-    const query = this.#query('count', checkOptions('count', options, QUERY_OPTIONS));
-    return this.#scheduler.read(async () => {
+    const plans = this.#plans('count', options);
+    const query = plans.planned;
+    const count = await this.#scheduler.read(async () => {
       if (!query.isFiltered && !this.#format.mayLeaveOut) {
         const { count } = await this.#scheduler.callNow({ call: 'query', ...query.request('count', 0) });
         // The counted rows may be of a newer version, of which no event has told yet.
         await this.#format.refresh();
-        if (!this.#format.mayLeaveOut) return Math.min(count, query.limit);
+        if (!this.#format.mayLeaveOut) return count;
       }
-      const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
-      const requestOf: RequestOf = (size, after) => query.request('rows', size, after);
-      return (await this.#readPages(requestOf, query.limit, isSelected)).items.length;
+      return (await this.#readSelected(plans, () => true)).items.length;
     });
+    return Math.min(count, query.limit);
   }
 
   async conflicts(): Promise<RowConflict<Fields>[]> {
@@ -199,6 +189,35 @@ export class RowReads {
 
   #query(method: string, query: Query<Fields>): QueryPlan {
     return new QueryPlan(method, this.#collection, this.#format, query);
+  }
+
+  /** Makes both plans at the call, because the caller may change its options later. */
+  #plans(method: string, options: Query<Fields> | undefined): Plans {
+    const checked = checkOptions(method, options, QUERY_OPTIONS);
+    const planned = this.#query(method, checked);
+    const byId = planned.usesIndexOrder
+      ? new QueryPlan(method, this.#collection, this.#format, checked, true)
+      : planned;
+    return { planned, byId };
+  }
+
+  /** Returns an item for each selected row, and the plan that has read them. */
+  async #readSelected<Item>({ planned, byId }: Plans, itemOf: (row: object) => Item) {
+    for (let attempt = 1; ; attempt += 1) {
+      // Between two pages, another member may have moved a row to a position that was passed.
+      // Ids never move, so a busy store is at last read in their order.
+      const query = attempt > INDEX_ATTEMPTS_MAX ? byId : planned;
+      const select = (cell: RowCell) => {
+        const row = this.#rowOf(cell, query);
+        return row && itemOf(row);
+      };
+      const { items, hasChanged } = await this.#readPages(
+        (size, after) => query.request('rows', size, after),
+        query.collation ? Number.POSITIVE_INFINITY : query.limit,
+        select,
+      );
+      if (!hasChanged || query === byId) return { query, items };
+    }
   }
 
   #selection(requestOf: RequestOf): Pick<Selection<RowCell>, 'prefix' | 'read'> {
