@@ -21,7 +21,8 @@ const SCHEDULES_PER_SEED = 25;
 const LAWS = {
   checkUndo: 'undo returns to the state before, and redo to the state after',
   checkRestore: 'a restore reads like its backup',
-  checkNothingLost: 'a written value is shown, is listed as a conflict, or was replaced by somebody who had it',
+  checkNothingLost:
+    'a written value is shown, is listed as a conflict, or was replaced or undone; an undo says what it leaves',
 };
 const STORIES_PER_SEED = 12;
 

@@ -90,7 +90,7 @@ export class Caller {
       for (const id of this.#scene.model.rows.keys()) this.#lateRows.add(id);
       for (const id of this.#plan.ownRows[this.#tab] ?? []) this.#lateRows.add(id);
       restore();
-      this.#expect(direction, store[direction]());
+      this.#expect(direction, store[direction](), { outcome: 'complete', kept: [] });
       this.#get();
       if (dice.chance(0.5)) break;
     }

@@ -1,5 +1,5 @@
 /**
- * Four laws of rows. They need no model of the merge rules, so they also hold where those rules
+ * Laws of rows. They need no model of the merge rules, so they also hold where those rules
  * are wrong. Each story has rows of its own, and crosses the thresholds of the engine: long values,
  * long batches, defaults, counters, a month away, and garbage collection.
  */
@@ -21,12 +21,13 @@ export function checkUndo(testing: typeof Testing, seed: number, count: number):
       if (dice.chance(0.02)) await story.stayAway();
       const direction = dice.pick(['step', 'step', 'step', 'undo', 'undo', 'redo'] as const);
       if (direction === 'step') {
-        await story.step(tab);
+        await (dice.chance(0.1) ? story.writeInLongBatch(tab) : story.step(tab));
         states.splice(++at, states.length, await story.state(tab));
       } else if (states[at + (direction === 'undo' ? -1 : 1)]) {
         at += direction === 'undo' ? -1 : 1;
-        await story.reverse(tab, direction);
+        const result = await story.reverse(tab, direction);
         story.expect(await story.state(tab), states[at], `the state after ${direction}`);
+        story.expect(result, { outcome: 'complete', kept: [] }, `the result of ${direction}`);
       }
     }
   });
@@ -57,7 +58,10 @@ export function checkRestore(testing: typeof Testing, seed: number, count: numbe
   });
 }
 
-/** A written value is shown, is listed as a conflict, or was replaced by somebody who had it. */
+/**
+ * A written value is shown, is listed as a conflict, or was replaced by somebody who had it. An
+ * undo reverses the last step, or says what has stayed.
+ */
 export function checkNothingLost(testing: typeof Testing, seed: number, count: number): Promise<number> {
   return runStories(testing, seed, count, async (story, dice) => {
     const check = async () => {

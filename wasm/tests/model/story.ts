@@ -1,5 +1,5 @@
 /** One story of the laws: random calls on rows of its own, and reads of the result. */
-import type { Collection, GossipStore, Row } from '@gossipstore/core';
+import type { Collection, GossipStore, Row, UndoResult } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
 import type { Internals } from '../../ts/stores/store/internals.js';
 import { expectEqual, type Fields } from './model.js';
@@ -18,7 +18,7 @@ const FILLERS = Array.from({ length: 16 }, (_, n) => ({ filler: `${n}`.padEnd(n 
 /** A change of one field, and the part of its present values that the change may replace. */
 type Change = [field: string, argument: () => unknown, replaces: (value: never) => unknown];
 
-type Method = 'insert' | 'insertMany' | 'update' | 'updateMany' | 'upsert' | 'delete';
+type Method = 'insert' | 'insertMany' | 'update' | 'updateMany' | 'upsert' | 'delete' | 'deleteMany';
 
 const ALL = (value: unknown) => value;
 const NOTHING = () => undefined;
@@ -38,6 +38,9 @@ export class Story {
   readonly #subscriptions: (() => void)[];
   /** For each tab, the tracers of its last step if it can undo that, and the first row it read. */
   readonly #lastSteps = new Map<number, string[]>();
+  /** The plain key that transactions write, and the rows that have made batches long. */
+  readonly #key: string;
+  readonly #fillerIds: string[] = [];
   readonly #oldRows = new Map<number, Row<Fields>>();
 
   constructor(world: World, name: string, dice: Dice) {
@@ -45,6 +48,7 @@ export class Story {
     this.#world = world;
     this.#dice = dice;
     this.#ids = [`${name} a`, `${name} a`, `${name} b`];
+    this.#key = `${name} draft`;
     this.#hasViews = dice.chance(0.5);
     // A subscribed view survives the collector, and a write of its row takes another path.
     const subscribers = [...world.tabs.keys()].filter(() => this.#hasViews && dice.chance(0.3));
@@ -61,8 +65,14 @@ export class Story {
     const dice = this.#dice;
     await skipTime();
     // A step without any change would not be recorded.
-    await this.tab(tab).store.collection('undo steps').upsert(`${tab}`, { n: dice.fraction() });
-    const written: string[] = [];
+    const draft = dice.pick([undefined, undefined, 'deleted', this.#tracers.word()]);
+    if (draft) this.log.push(`${tab} writes the key: ${draft}`);
+    await this.tab(tab).store.transaction((tx) => {
+      void tx.collection('undo steps').upsert(`${tab}`, { n: dice.fraction() });
+      if (draft === 'deleted') tx.delete(this.#key);
+      else if (draft) tx.set(this.#key, draft);
+    });
+    const written = tracersIn(draft);
     for (let writes = dice.pick([1, 1, 2]); writes > 0; writes -= 1) written.push(...(await this.#write(tab)));
     this.#lastSteps.set(tab, written);
     if (dice.chance(0.1)) void this.#rows(tab).view({ limit: 1, count: true });
@@ -72,21 +82,30 @@ export class Story {
     }
   }
 
-  /** Makes one write as the last item of a long batch, which cannot be undone. */
+  /** Makes one write as the last item of a long batch, which is a step of its own. */
   async writeInLongBatch(tab: number): Promise<void> {
-    this.#lastSteps.delete(tab);
-    await this.#write(tab, { isBatch: true });
+    this.#lastSteps.set(tab, await this.#write(tab, { isBatch: true }));
   }
 
-  async reverse(tab: number, direction: 'undo' | 'redo'): Promise<void> {
+  async reverse(tab: number, direction: 'undo' | 'redo'): Promise<UndoResult> {
     this.log.push(`${tab} calls ${direction}`);
-    await this.tab(tab).store[direction]();
+    return this.tab(tab).store[direction]();
   }
 
-  /** An undo may remove the values of its own step, and no others. */
+  /** An undo removes the values of its own step, or says where they stay. It removes no others. */
   async undoLastStep(tab: number): Promise<void> {
-    for (const tracer of this.#lastSteps.get(tab) ?? []) this.written.delete(tracer);
-    if (this.#lastSteps.delete(tab)) await this.reverse(tab, 'undo');
+    const written = this.#lastSteps.get(tab);
+    if (!written) return;
+    this.#lastSteps.delete(tab);
+    for (const tracer of written) this.written.delete(tracer);
+    const { kept = [] } = (await this.reverse(tab, 'undo')) ?? {};
+    this.log.push(`it keeps ${JSON.stringify(kept)}`);
+    const isKept = (id: unknown, field?: string) => kept.some((one) => one.id === id && (one.field ?? field) === field);
+    const rows = (await Promise.all([...new Set(this.#ids)].map((id) => this.#stored(tab, id)))).flat();
+    const values = rows.map((row) => Object.entries(row).filter(([field]) => !isKept(row.id, field)));
+    const drafts = isKept(this.#key) ? [] : (await this.tab(tab).store.getSiblings(this.#key)).values;
+    const left = tracersIn([values, drafts.map(({ value }) => value)]).filter((tracer) => written.includes(tracer));
+    this.expect(left.join(', '), '', 'the list of values that an undo has left without saying so');
   }
 
   /** Changes the plain counter of the story, which may also hold a text. */
@@ -135,9 +154,11 @@ export class Story {
     for (const other of [2, 3, 2]) await this.meet(PAGE, other);
   }
 
-  /** Returns the rows as the application reads them. */
+  /** Returns the rows and the key as the application reads them. */
   async state(tab: number): Promise<unknown> {
-    return (await this.#read(tab)).map(({ updatedAt: _at, updatedBy: _by, ...fields }) => describe(fields));
+    const { store } = this.tab(tab);
+    const rows = (await this.#read(tab)).map(({ updatedAt: _at, updatedBy: _by, ...fields }) => describe(fields));
+    return [...rows, describe(await (this.#hasViews ? store.view(this.#key).ready : store.get(this.#key)))];
   }
 
   /** Returns the written tracers that are neither shown nor listed as a conflict. */
@@ -154,7 +175,7 @@ export class Story {
   async end(): Promise<void> {
     for (const unsubscribe of this.#subscriptions) unsubscribe();
     await this.settle();
-    await this.#rows(PAGE).deleteMany(this.#ids);
+    await this.#rows(PAGE).deleteMany([...this.#ids, ...this.#fillerIds]);
   }
 
   /**
@@ -190,15 +211,17 @@ export class Story {
     if (dice.chance(0.3)) await (this.#hasViews ? this.#read(tab) : rows.get(id));
     const exists = (await rows.count({ where: { id } })) > 0;
     const single = dice.pick(exists ? [...Array(6).fill('update'), 'delete'] : ['insert', 'insert', 'upsert']);
-    const method: Method = isBatch ? (exists ? 'updateMany' : 'insertMany') : single;
+    const batch = exists ? dice.pick(['updateMany', 'updateMany', 'deleteMany'] as const) : 'insertMany';
+    const method: Method = isBatch ? batch : single;
     const isInsert = method === 'insert' || method === 'insertMany';
+    const isDelete = method === 'delete' || method === 'deleteMany';
     const changes = Array.from({ length: isInsert ? 4 : 1 }, () => this.#change(tab, isInsert));
-    const fields = method === 'delete' ? {} : Object.fromEntries(changes.map(([field, make]) => [field, make()]));
+    const fields = isDelete ? {} : Object.fromEntries(changes.map(([field, make]) => [field, make()]));
     this.log.push(`${tab} calls ${method} of ${id} ${describe(fields).slice(0, 300)}`);
     // An operator may not suit the type of its field.
     if (!(await ignoring(['InvalidRow', 'NotACounter'], this.#call(tab, method, id, fields)))) return [];
     const replaced = (row: Fields) => changes.map(([field, , replaces]) => replaces(row[field] as never));
-    for (const tracer of tracersIn(method === 'delete' ? had : had.map(replaced))) this.written.delete(tracer);
+    for (const tracer of tracersIn(isDelete ? had : had.map(replaced))) this.written.delete(tracer);
     const written = tracersIn(fields);
     for (const tracer of written) this.written.add(tracer);
     return written;
@@ -209,11 +232,13 @@ export class Story {
     switch (method) {
       case 'delete':
         return rows.delete(id);
+      case 'deleteMany':
+        return rows.deleteMany([id]);
       case 'insert':
         return rows.insert({ ...fields, id });
       case 'insertMany': {
         const inserted = withExpiredTimeSlices(() => rows.insertMany([...FILLERS, { ...fields, id }]));
-        return inserted.then((ids) => rows.deleteMany(ids.slice(0, -1)));
+        return inserted.then((ids) => this.#fillerIds.push(...ids.slice(0, -1)));
       }
       case 'updateMany':
         return this.#updateInLongBatch(tab, id, fields);
@@ -223,7 +248,8 @@ export class Story {
   }
 
   #updateInLongBatch(tab: number, id: string, fields: Fields): Promise<void> {
-    const updates = [...FILLERS, fields].map((changes) => [id, changes] as const);
+    // A batch without any change would not be a step.
+    const updates = [...FILLERS, { filler: this.#dice.fraction() }, fields].map((changes) => [id, changes] as const);
     return withExpiredTimeSlices(() => this.#rows(tab).updateMany(updates));
   }
 
