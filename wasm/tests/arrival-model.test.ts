@@ -3,7 +3,7 @@
  * members open forms for one row. Each story is played twice, with the same calls in the same
  * order: once while the members are apart, and once with random meetings between the calls.
  */
-import { add, assign, type Collection, type GossipStore, remove } from '@gossipstore/core';
+import { add, assign, type Collection, type GossipStore, increment, remove } from '@gossipstore/core';
 import { expect, it } from 'vitest';
 import { Dice } from '../../scripts/random.mjs';
 import { fieldsOf, skipTime } from './cards.js';
@@ -21,6 +21,7 @@ const FIELDS: Record<string, Record<'stored' | 'edited' | 'updated', unknown[]> 
   note: { stored: ['Nuts', 'Nuts\n'], empty: '', edited: ['Soup', 'Tea'], updated: ['Soup', 'Rice', undefined] },
   isDone: { stored: [false], empty: false, edited: [true], updated: [true, undefined] },
   cents: { stored: [5], empty: 0, edited: [7, 8.5], updated: [7, 2.5, undefined] },
+  stock: { stored: [10], empty: 0, edited: [20, 30, undefined], updated: [increment(-3), increment(2), 4] },
   tags: {
     stored: [new Set(['a', 'b'])],
     empty: new Set(),
@@ -69,6 +70,11 @@ async function play(stores: GossipStore[], id: string, { row, update, saves }: S
   const rows = (at: number) => stores[at]?.collection('rows') as Collection;
   const join = (one: number, other: number) => meet(stores[one] as GossipStore, stores[other] as GossipStore);
   await rows(0).insert({ id, ...row });
+  // The forms have seen a part of this member's increments.
+  if (row.stock)
+    await rows(0)
+      .update(id, { stock: 9 })
+      .then(() => rows(0).update(id, { stock: increment(1) }));
   for (const other of [1, 2]) await join(0, other);
   const forms = await Promise.all(MEMBERS.map(async (at) => rows(at).form((await rows(at).get(id)) as never)));
   await skipTime();

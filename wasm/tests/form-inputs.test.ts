@@ -147,6 +147,7 @@ describe.each([
     ['a missing text', {}, { title: 'No nuts!' }, { title: '' }, { title: 'No nuts!' }],
     ['a missing number', {}, { cents: 5 }, { cents: 0 }, { cents: 5 }],
     ['a missing counter', {}, { cents: increment(5) }, { cents: 0 }, { cents: 5 }],
+    ['a number beside an increment', { cents: 10 }, { cents: increment(-3) }, { cents: 20 }, { cents: 17 }],
     ['a missing fraction', {}, { cents: 0.5 }, { cents: 0 }, { cents: 0.5 }],
     ['a line break', { title: 'Lunch\n' }, { title: 'Dinner' }, { title: 'Lunch' }, { title: 'Dinner' }],
     ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],

@@ -128,12 +128,12 @@ describe.each([
     await expectRow({ title: 'Dinner', cents: 12 });
   });
 
-  it('a typed number is that number, at each save', async () => {
+  it('a typed number keeps the increments since the opening, at each save', async () => {
     const { form, change, expectRow } = await openForm();
-    for (const cents of [10, 20]) {
+    for (const count of [1, 2]) {
       await change({ cents: increment(2) });
-      await form.save({ cents });
-      await expectRow({ cents });
+      await form.save({ cents: 10 * count });
+      await expectRow({ cents: 12 * count });
     }
   });
 
@@ -156,13 +156,13 @@ describe.each([
     await made(form.save({ cents: 10 }));
     await made(mine.update('r', { cents: increment(1) }));
     await form.save({ cents: 10, title: 'Dinner' });
-    await expectRow({ title: 'Dinner', cents: 11 });
+    await expectRow({ title: 'Dinner', cents: 16 });
 
     await skipTime();
     await mine.insert({ ...FIRST, id: 'unrelated' });
     await made(store.undo());
     await form.save({ cents: 10, title: 'Supper' });
-    await expectRow({ title: 'Supper', cents: 11 });
+    await expectRow({ title: 'Supper', cents: 16 });
   });
 
   it('a save that has changed nothing does not count after an undo', async () => {
