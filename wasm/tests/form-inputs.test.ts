@@ -128,7 +128,7 @@ describe.each([
   async function saveBoth(row: object, bens: object, adas: object) {
     const [ada, ben] = [await member(), await member()];
     const mine = (await withRows(ada, defineCollection(SCHEMA))).rows as unknown as Collection;
-    const theirs = (await withRows(ben, defineCollection(typed()))).rows as unknown as Collection;
+    const theirs = (await withRows(ben, defineCollection(typed<object>()))).rows as unknown as Collection;
     await mine.insert({ id: 'r', ...row });
     await meet(ada, ben);
     if (hasView) await mine.view().ready.then(() => mine.view().subscribe(() => {}));

@@ -14,7 +14,7 @@ interface Vector {
   readonly name: string;
   readonly default?: unknown;
   readonly before?: unknown;
-  readonly kind: keyof typeof OPERATORS;
+  readonly kind: string;
   readonly argument: never;
   readonly after?: unknown;
   readonly error?: string;
@@ -27,7 +27,7 @@ const TAGS: Record<string, (content: never) => unknown> = {
   $undefined: () => undefined,
 };
 
-const OPERATORS = {
+const OPERATORS: Record<string, (argument: never) => unknown> = {
   set: (value: unknown) => value,
   confirm: api.confirmed,
   increment: api.increment,
@@ -52,10 +52,10 @@ const vectors = revive(
 
 describe.each(vectors)('$name', (vector) => {
   const { before, after, error } = vector;
-  const change = () => OPERATORS[vector.kind](vector.argument);
+  const change = () => OPERATORS[vector.kind]?.(vector.argument);
 
   async function check(apply: () => unknown): Promise<void> {
-    const result = Promise.try(apply);
+    const result = Promise.resolve().then(apply);
     if (error) return expect(result).rejects.toMatchObject({ code: error });
     expect(await result).toEqual(after);
     // The encoding also has the order of a set.
@@ -65,7 +65,7 @@ describe.each(vectors)('$name', (vector) => {
   it('in the tab', () => check(() => applyEdit('before' in vector ? before : vector.default, toEdit('a', change()))));
 
   it('in the engine', async () => {
-    const definition = api.defineCollection(api.typed(), { defaults: { a: vector.default } } as never);
+    const definition = api.defineCollection(api.typed<object>(), { defaults: { a: vector.default } } as never);
     const rows = (await withRows(await member(), definition as never)).rows as unknown as api.Collection;
     await rows.insert({ id: 'r', a: before });
     // Without a view or a validator, the tab applies nothing.
