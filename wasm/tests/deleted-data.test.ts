@@ -53,6 +53,19 @@ describe.each(CASES)('%s', (_, initial, changes) => {
   });
 });
 
+it.each([undefined, { floor: 4 }, assign({ code: 'none' })])(
+  'a property that a form has left untouched is in no backup after the change %j',
+  async (door) => {
+    const store = await open();
+    const notes = notesOf(store);
+    await notes.insert({ id: 'r', door: { code: SECRET, floor: 2 } });
+    await notes.form((await notes.get('r')) as never).save({ door: { code: SECRET, floor: 3 } });
+    await skipTime();
+    await notes.update('r', { door });
+    expect(await hasSecret(await store.export())).toBe(false);
+  },
+);
+
 it.each([{}, { public: true }])('shows no deleted note to the holder of a link with %o', async (terms) => {
   const relay = await new Relay().start();
   onTestFinished(() => relay.destroy());
