@@ -179,3 +179,29 @@ it.each(['fails', 'is ended by `close`'])('has not arrived if showing the first 
   await arrival.settled();
   expect(arrival.state).toBe(error);
 });
+
+it.each([
+  ['selects other rows', { where: { done: false } }, true],
+  ['ends before the row', { limit: 1, orderBy: 'done' }, true],
+  ['is loading', {}, false],
+] as const)('shows no insert with `ifMissing` of an existing row in a view that %s', async (_, query, isLoaded) => {
+  const rows = (await open({ storage: lastingStorage() })).collection<{ done: boolean }>('rows');
+  await rows.insertMany([
+    { id: 'a', done: true },
+    ...Array.from({ length: 40 }, (_, n) => ({ id: `r${n}`, done: false })),
+  ]);
+  const view = rows.view(query);
+  if (isLoaded) await view.ready;
+  const done = rows.insert({ id: 'a', done: false }, { ifMissing: true });
+  expect(view.current.map(({ id }) => id)).not.toContain('a');
+  await done;
+});
+
+it('shows an insert with `ifMissing` at once if a view knows that the row is new', async () => {
+  const rows = (await open({ storage: lastingStorage() })).collection('rows');
+  const view = rows.row('a');
+  await view.ready;
+  const done = rows.insert({ id: 'a' }, { ifMissing: true });
+  expect(view.current?.id).toBe('a');
+  await done;
+});

@@ -144,9 +144,9 @@ export class Caller {
 
   #insert(): void {
     const [id, fields] = [this.#ownRow(), fieldsOf(this.#dice)];
-    // Views that do not hold an existing row cannot know that the insert does nothing.
-    if (this.#scene.model.rows.has(id) && !this.#client.shows(id)) this.#lateRows.add(id);
+    // Views that do not hold the row cannot know whether the insert does anything.
     const ifMissing = this.#dice.chance(0.5);
+    if ((ifMissing || this.#scene.model.rows.has(id)) && !this.#client.shows(id)) this.#lateRows.add(id);
     const expected = this.#scene.model.rows.has(id) && !ifMissing ? 'RowExists' : { id };
     this.#scene.model.insert(id, this.#storedFields(fields));
     this.#expect(

@@ -182,7 +182,8 @@ export class RowWrites {
         : Number.POSITIVE_INFINITY,
       apply: (cell) => cell ?? inserted(this.#environment.now()),
       write: (show, time) => {
-        const cell = show && this.#table.hasWindows ? inserted(time) : undefined;
+        const isShown = show && this.#table.hasWindows && !(ifMissing && this.#table.shown(id) === 'unknown');
+        const cell = isShown ? inserted(time) : undefined;
         if (cell) show?.(this.#table, id, (stored) => stored ?? cell);
         return complete ?? postpone(operation([]), Promise.all(updates).then(operation));
       },

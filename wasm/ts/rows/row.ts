@@ -35,7 +35,7 @@ export interface InsertOptions extends ExpiryOptions {
    *
    * The values of such an insert lose against those of any update or plain insert. So each device
    * may insert the same row at its start without overwriting edits. Like all values, they win
-   * against a concurrent removal of the field.
+   * against a concurrent removal of the field. Views show the row only when it is known to be new.
    */
   ifMissing?: boolean | undefined;
 }
