@@ -102,3 +102,17 @@ it('stores the changes inside a draft, and a removed property', async () => {
     expect(row).not.toHaveProperty('note');
   }
 });
+
+it('gives up the rows of a store that is forgotten, and keeps those of a closed one', async () => {
+  for (const [end, state] of [
+    ['forget', ['error', 0]],
+    ['close', ['ready', 1]],
+  ] as const) {
+    const store = await open({ relays: [], storage: 'memory' });
+    await store.collection('rows').insert({});
+    const todos = createCollection(gossipCollectionOptions(store.collection('rows')));
+    await todos.preload();
+    await (end === 'forget' ? store.forget({ discard: true }) : store.close());
+    expect([todos.status, todos.size]).toEqual(state);
+  }
+});

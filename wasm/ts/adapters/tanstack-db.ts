@@ -7,6 +7,7 @@
 import type { CollectionConfig } from '@tanstack/db';
 import type { Collection } from '../replicated-store.js';
 import type { Arriving } from '../views/arrival.js';
+import { isWithdrawal } from '../views/withdrawal.js';
 
 type Item<T> = T & { id: string };
 
@@ -14,6 +15,7 @@ type Item<T> = T & { id: string };
  * Returns the options for `createCollection`. Changes go both ways, at once. A mutation counts as
  * persisted when it is durable on this device. The collection is ready once the store has arrived.
  * `preload` rejects if the rows cannot be read, or there are none and the store cannot arrive.
+ * When the store is forgotten, or its account is locked or signed out, an error replaces the rows.
  */
 export function gossipCollectionOptions<T extends object, New>(
   rows: Collection<T, New>,
@@ -23,7 +25,7 @@ export function gossipCollectionOptions<T extends object, New>(
     getKey: ({ id }) => id,
     sync: {
       rowUpdateMode: 'full',
-      sync({ begin, write, commit, markReady, markError }) {
+      sync({ begin, write, commit, truncate, markReady, markError }) {
         const view = rows.view();
         const ids = new Set<string>();
         const stop = view.subscribe((_, { changed, removed }) => {
@@ -39,7 +41,18 @@ export function gossipCollectionOptions<T extends object, New>(
         const onSettled = () =>
           typeof arrival.state === 'string' || ids.size > 0 ? markReady() : markError(arrival.state);
         view.ready.then(() => arrival.settled()).then(onSettled, markError);
-        return stop;
+        const onEnded = () => {
+          if (!isWithdrawal(arrival.ended.reason)) return;
+          begin();
+          truncate({ markReady: false });
+          commit();
+          markError(arrival.ended.reason);
+        };
+        arrival.ended.addEventListener('abort', onEnded);
+        return () => {
+          stop();
+          arrival.ended.removeEventListener('abort', onEnded);
+        };
       },
     },
     async onInsert({ transaction }) {

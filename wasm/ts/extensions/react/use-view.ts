@@ -1,6 +1,7 @@
 import { useRef } from 'react';
 import type { GossipStoreError, View } from '../../replicated-store.js';
 import type { LiveView } from '../../views/view.js';
+import { isWithdrawal } from '../../views/withdrawal.js';
 import { failed, type Live, LOADING, loaded, type Observer, useEach } from './live.js';
 
 type AnyView = View<unknown> & { readonly ended?: AbortSignal } & Partial<
@@ -9,9 +10,6 @@ type AnyView = View<unknown> & { readonly ended?: AbortSignal } & Partial<
 
 /** How many views with a filter may be loaded and replaced in a row, without being rendered. */
 const WASTED_VIEWS_MAX = 20;
-
-/** The reasons for the end of a store after which its data must leave the screen. */
-const WITHDRAWN = ['Locked', 'SignedOut', 'Forgotten', 'StorageLost'];
 
 const errors = new WeakMap<AnyView, GossipStoreError>();
 const results = new WeakMap<AnyView, { readonly live: Live<unknown>; readonly inputs: readonly unknown[] }>();
@@ -55,7 +53,7 @@ export function useView(views: AnyView | undefined | readonly (AnyView | undefin
 
 function liveOf(view: AnyView): Live<unknown> {
   const reason: GossipStoreError | undefined = (view.ended ?? view.arrival?.ended)?.reason;
-  if (reason && WITHDRAWN.includes(reason.code)) return failed(reason);
+  if (reason && isWithdrawal(reason)) return failed(reason);
   const error = errors.get(view) ?? reason;
   if (!view.loaded) return error ? failed(error) : LOADING;
   const { current, initial, arrival } = view;
