@@ -68,3 +68,19 @@ it('withdraws a transaction that has failed from all views at once', async () =>
   await expect.poll(() => views[1]?.current).toBeUndefined();
   expect(shown).toEqual(new Set([',', '1,1']));
 });
+
+it('shows no part of a transaction that upserts a row which no view knows', async () => {
+  const store = await member();
+  const [key, rows] = [store.view('key'), store.collection('rows').view({ where: { n: 1 } })];
+  await Promise.all([key.ready, rows.ready]);
+  const shown = new Set<string>();
+  for (const view of [key, rows]) view.subscribe(() => shown.add(`${key.current},${rows.current.length}`));
+  const committed = store.transaction((tx) => {
+    tx.set('key', 1);
+    void tx.collection('rows').upsert('r', { n: 1 });
+  });
+  expect(key.current).toBeUndefined();
+  await committed;
+  shown.delete('undefined,0');
+  expect([...shown]).toEqual(['1,1']);
+});

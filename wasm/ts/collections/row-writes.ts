@@ -363,8 +363,8 @@ export class RowWrites {
       const origin = edits[0]?.origin;
       if (origin) origin.receipt = receipt;
       if (!hasSuperseded) this.supersedeEditors(id, edits);
-      if (results.length > 0 || (method === 'upsert' && known.shown))
-        show?.(this.#table, id, this.#patch(method, id, planned, time));
+      if (results.length > 0 || method === 'upsert')
+        show?.(this.#table, id, known.shown ? this.#patch(method, id, planned, time) : 'unknown');
       return method === 'update'
         ? { update: [this.#collection, id, changes] }
         : { upsert: [this.#collection, id, changes] };

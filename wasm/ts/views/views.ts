@@ -11,8 +11,11 @@ import type { Patch, Table, TableHost } from './table.js';
 import { LiveView, type Projection } from './view.js';
 import { type Cell, type Selection, Window } from './window.js';
 
-/** Shows an own write in the views of a table, until the engine has reported it. */
-export type Show = <C extends Cell>(table: Table<C>, id: string, patch: Patch<C>) => void;
+/**
+ * Shows an own write in the views of a table, until the engine has reported it. If its effect is
+ * `'unknown'`, they show no part of its transaction before that.
+ */
+export type Show = <C extends Cell>(table: Table<C>, id: string, patch: Patch<C> | 'unknown') => void;
 
 type AnyTable = Table<Cell>;
 
@@ -83,8 +86,13 @@ export class Views implements TableHost {
    */
   show<R extends { readonly revision: number }>(send: (show: Show) => Promise<R>): Promise<R> {
     const removers: ((isStored: boolean) => void)[] = [];
-    const reply = send((table, id, patch) => table.hasWindows && removers.push(table.patch(id, patch)));
+    let isPartial = false;
+    const reply = send((table, id, patch) => {
+      if (patch === 'unknown') isPartial ||= table.hasWindows;
+      else if (table.hasWindows) removers.push(table.patch(id, patch));
+    });
     if (removers.length === 0) return reply;
+    if (isPartial) for (const remove of removers.splice(0)) remove(false);
     const onAnswered = (revision: number, isStored: boolean) => {
       const proceed = () => {
         for (const remove of removers) remove(isStored);
