@@ -84,3 +84,16 @@ it('shows no part of a transaction that upserts a row which no view knows', asyn
   shown.delete('undefined,0');
   expect([...shown]).toEqual(['1,1']);
 });
+
+it('shows no part of a transaction that inserts a row which may exist', async () => {
+  const store = await member();
+  const [key, rows] = [store.view('key'), store.collection('rows').view({ where: { n: 1 } })];
+  await Promise.all([key.ready, rows.ready]);
+  const committed = store.transaction((tx) => {
+    tx.set('key', 1);
+    void tx.collection('rows').insert({ id: 'r', n: 1 }, { ifMissing: true });
+  });
+  expect([key.current, rows.current.length]).toEqual([undefined, 0]);
+  await committed;
+  expect([key.current, rows.current.length]).toEqual([1, 1]);
+});

@@ -182,9 +182,9 @@ export class RowWrites {
         : Number.POSITIVE_INFINITY,
       apply: (cell) => cell ?? inserted(this.#environment.now()),
       write: (show, time) => {
-        const isShown = show && this.#table.hasWindows && !(ifMissing && this.#table.shown(id) === 'unknown');
-        const cell = isShown ? inserted(time) : undefined;
-        if (cell) show?.(this.#table, id, (stored) => stored ?? cell);
+        const cell = show && this.#table.hasWindows ? inserted(time) : undefined;
+        const mayExist = ifMissing && this.#table.shown(id) === 'unknown';
+        if (cell) show?.(this.#table, id, mayExist ? 'unknown' : (stored) => stored ?? cell);
         return complete ?? postpone(operation([]), Promise.all(updates).then(operation));
       },
     };
