@@ -71,3 +71,13 @@ export async function skipTime(milliseconds = 1_000): Promise<void> {
   // All calls of a turn have one time.
   await undefined;
 }
+
+/** Lets the nth write from now on fail, as on a full disk. */
+export function refuseWrite(store: { me: string }, nth: number): void {
+  const engine = engineOf(store);
+  const call = engine.call.bind(engine);
+  const refusal = { code: 'QuotaExceeded', message: 'the disk has no room for this write' };
+  vi.spyOn(engine, 'call').mockImplementation((request) =>
+    request.call === 'write' && --nth === 0 ? Promise.reject(refusal) : call(request),
+  );
+}

@@ -2,10 +2,12 @@
 import { defineCollection, defineSchema, increment, typed } from '@gossipstore/core';
 import { yjs } from '@gossipstore/core/yjs';
 import { expect, it } from 'vitest';
-import { Doc, XmlElement, XmlText } from 'yjs';
+import { Doc, type Text, XmlElement, XmlText } from 'yjs';
+import { Dice } from '../../scripts/random.mjs';
 import type { Internals } from '../ts/stores/store/internals.js';
-import { skipTime } from './cards.js';
-import { errorsOf, meet, member } from './store.js';
+import { refuseWrite, skipTime } from './cards.js';
+import { seeds } from './random.js';
+import { errorsOf, failure, meet, member } from './store.js';
 
 const notes = defineCollection(typed<{ title: string; likes?: number }>(), { docs: { body: yjs } });
 const schema = defineSchema({ collections: { notes } });
@@ -187,4 +189,53 @@ it('removes undone text from the store', async () => {
   const request = { call: 'document', collection: 'notes', id: 'r', field: 'body', known: [] as string[] } as const;
   const { updates } = await (ada.store as unknown as { internals: Internals }).internals.scheduler.call(request);
   expect(updates.map(([, bytes]) => new TextDecoder().decode(bytes as Uint8Array)).join()).not.toContain('door');
+});
+
+it('repeats an undo that a full disk has refused', async () => {
+  const { ada } = await two('Leeks');
+  await ada.edit((doc) => doc.getText().delete(0, 2));
+  refuseWrite(ada.store, 1);
+  await failure('QuotaExceeded', () => ada.store.undo());
+  expect([await ada.store.undo(), await ada.read()]).toEqual([COMPLETE, 'Soup: Leeks']);
+});
+
+it.each(seeds(3, [64]))('returns to the states before and after random edits (GOSSIPSTORE_SEED=%i)', async (seed) => {
+  const dice = new Dice(seed);
+  const { ada } = await two('Three leeks');
+  let open = await ada.open();
+  const state = () =>
+    JSON.stringify([
+      open.doc.getText().toString(),
+      `${open.doc.getXmlFragment('blocks')}`,
+      open.doc.getMap('map').get('n'),
+    ]);
+  const change = (text: Text) => {
+    const at = dice.below(text.length + 1);
+    if (dice.chance(0.5)) text.insert(at, `${dice.below(10_000)}`);
+    else if (text instanceof XmlText && dice.chance(0.3)) text.format(0, at, { b: dice.pick([true, null]) });
+    else text.delete(at, Math.min(dice.below(9), text.length - at));
+  };
+  const edit = () => {
+    const blocks = open.doc.getXmlFragment('blocks');
+    const at = dice.below(blocks.length + 1);
+    if (dice.chance(0.1)) open.doc.getMap('map').set('n', dice.below(100));
+    else if (dice.chance(0.3)) change(open.doc.getText());
+    else if (at === blocks.length) blocks.insert(dice.below(at + 1), [new XmlText(`[block ${dice.below(100)}]`)]);
+    else if (dice.chance(0.3)) blocks.delete(at);
+    else change(blocks.get(at) as XmlText);
+  };
+  const states = [state()];
+  for (let [steps, at] = [80, 0]; steps > 0; steps -= 1) {
+    const action = dice.pick(['edit', 'edit', 'edit', 'undo', 'undo', 'undo', 'redo', 'reopen'] as const);
+    if (action === 'reopen') open = await open.close().then(() => ada.open());
+    else if (action === 'edit') {
+      await skipTime();
+      do edit();
+      while (dice.chance(0.4) || state() === states[at]);
+      states.splice(++at, states.length, state());
+    } else if (states[at + (action === 'undo' ? -1 : 1)]) {
+      at += action === 'undo' ? -1 : 1;
+      expect([await ada.store[action](), state()], `${action}, ${steps} left`).toEqual([COMPLETE, states[at]]);
+    }
+  }
 });

@@ -3,7 +3,7 @@
  */
 import { add, assign, defineCollection, defineSchema, increment, remove, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
-import { card, type Member, person, siblings, skipTime, two } from './cards.js';
+import { card, type Member, person, refuseWrite, siblings, skipTime, two } from './cards.js';
 import { failure, lastingStorage, meet, member, open } from './store.js';
 
 describe('the steps', () => {
@@ -184,6 +184,19 @@ describe('of batches', () => {
     await store.undo();
     expect(await cards.count()).toBe(0);
   }, 300_000);
+
+  it('completes an undo that a full disk has stopped halfway, and redoes all of it', async () => {
+    const { store, cards } = await person();
+    await cards.insertMany(IDS.map((id) => ({ id, notes })));
+    await cards.updateMany(IDS.map((id) => [id, { notes: `${notes}!` }]));
+    const countOld = () => cards.count({ filter: (card) => card.notes === notes });
+    refuseWrite(store, 2);
+    await failure('QuotaExceeded', () => store.undo());
+    await store.undo();
+    expect(await countOld()).toBe(IDS.length);
+    await store.redo();
+    expect([await countOld(), store.canRedo]).toEqual([0, false]);
+  });
 
   it('empties the history after a batch above 32 MiB, and keeps it if only the redo is', async () => {
     const store = await open();

@@ -98,7 +98,7 @@ export class Story {
     if (!written) return;
     this.#lastSteps.delete(tab);
     for (const tracer of written) this.written.delete(tracer);
-    const { kept = [] } = (await this.reverse(tab, 'undo')) ?? {};
+    const { kept } = await this.reverse(tab, 'undo');
     this.log.push(`it keeps ${JSON.stringify(kept)}`);
     const isKept = (id: unknown, field?: string) => kept.some((one) => one.id === id && (one.field ?? field) === field);
     const rows = (await Promise.all([...new Set(this.#ids)].map((id) => this.#stored(tab, id)))).flat();

@@ -63,7 +63,7 @@ export function checkBatch(method: string, options: BatchOptions | undefined): B
 export interface RowBatchOptions extends BatchOptions {
   /**
    * Whether the batch is a step of `undo`. Default: true. Turn it off for writes that the person
-   * has not made, such as seeds, and for imports that need not be undone: they get faster.
+   * has not made, such as seeds, and to save the memory for an import's undo records.
    */
   undoable?: boolean | undefined;
 }
