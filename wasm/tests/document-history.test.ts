@@ -221,7 +221,7 @@ it.each(seeds(3, [64]))('returns to the states before and after random edits (GO
     if (dice.chance(0.1)) open.doc.getMap('map').set('n', dice.below(100));
     else if (dice.chance(0.3)) change(open.doc.getText());
     else if (at === blocks.length) blocks.insert(dice.below(at + 1), [new XmlText(`[block ${dice.below(100)}]`)]);
-    else if (dice.chance(0.3)) blocks.delete(at);
+    else if (dice.fraction() < 0.3) blocks.delete(at);
     else change(blocks.get(at) as XmlText);
   };
   const states = [state()];
