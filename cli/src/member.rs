@@ -2,10 +2,7 @@
 
 use std::{cell::Cell, fs::File, io, path::Path, time::Duration};
 
-use gossipstore_core::{
-    causality::Entry,
-    replica::{Operation, Replica, WriteBatch},
-};
+use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
     Access, Ended, Endpoints, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState,
     MailboxStatus, MemberRole, Membership, Network, OpenError, Options, PeerStatus, Status, StorageKind,
@@ -166,26 +163,12 @@ impl Member {
     /// Like [`Self::write`], for a reference to a new file. If its only bytes would end with this
     /// process, the former value is put back.
     pub(crate) async fn write_file(&self, operation: Operation) -> Result<()> {
-        // Undo is for rows. A plain key is restored instead, from a copy of its entries.
-        let former = match operation.without_expiry() {
-            Operation::Key(write) => Some(self.store.read(|replica| {
-                let entries = replica.store().siblings(write.key()).map(Entry::from).collect();
-                (write.key().clone(), entries, replica.vector().clone())
-            })),
-            _ => None,
-        };
         let batch = WriteBatch {
             is_undoable: true,
             ..WriteBatch::atomic([operation])
         };
         let record = self.store.write(batch).await?.undo_record;
-        let reversal = match former.zip(self.store.read(Replica::last_event)) {
-            Some(((key, entries, mut seen), written)) => {
-                seen.advance(written.author, written.n);
-                Some(Operation::Rewrite(key, entries, seen.into()))
-            }
-            None => record.map(|record| Operation::Undo(vec![record])),
-        };
+        let reversal = record.map(|record| Operation::Undo(vec![record]));
         let is_in_memory = self.store.status().storage.kind == StorageKind::Memory;
         self.reversal.set(reversal.filter(|_| is_in_memory));
         self.sync_after_write().await?;

@@ -23,6 +23,12 @@ impl AuthorId {
         let [.., a, b, c, d, e, f, g, h] = self.0;
         MemberId([a, b, c, d, e, f, g, h])
     }
+
+    /// Returns this id with another member in it.
+    pub(crate) fn with_member(mut self, member: MemberId) -> Self {
+        self.0[8..].copy_from_slice(&member.0);
+        self
+    }
 }
 
 impl fmt::Debug for AuthorId {

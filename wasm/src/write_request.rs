@@ -5,8 +5,8 @@ use std::time::Duration;
 use gossipstore_core::{
     causality::counter,
     replica::{
-        CommandError, Compaction, Context, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation,
-        RowAction, Seen, Write, WriteBatch,
+        CommandError, Compaction, Context, DocumentEdit, Expected, FieldChange, FieldOperation, Kept, NewRow,
+        Operation, RowAction, Seen, Write, WriteBatch,
     },
     rows::{RowKey, RowVersion},
     time::Timestamp,
@@ -91,7 +91,7 @@ pub(crate) struct PackedPuts {
 pub(crate) struct EncodedChange {
     field: String,
     /// `keep` sets a value that the caller shows already. `confirm` writes even an equal one.
-    #[tsify(type = "'set' | 'keep' | 'confirm' | 'increment' | 'assign' | 'add' | 'remove'")]
+    #[tsify(type = "'set' | 'keep' | 'confirm' | 'increment' | 'assign' | 'merge' | 'add' | 'remove'")]
     kind: String,
     /// The value, the amount, an object of properties or an array of elements.
     value: InputBytes,
@@ -116,6 +116,29 @@ pub(crate) struct WriteOutcome {
     undo_record: Option<Bytes>,
     /// Whether it is undoable, but has no record: that is too large, or was lost in a failover.
     is_irreversible: bool,
+    /// The changes that an undo has not reversed: the collection, the id or the plain key, the
+    /// field, and the reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[tsify(
+        optional,
+        type = "[string | undefined, string, string | undefined, 'changed' | 'deleted'][]"
+    )]
+    kept: Vec<KeptChange>,
+}
+
+#[derive(Debug, Serialize)]
+struct KeptChange(Option<String>, String, Option<String>, &'static str);
+
+impl From<Kept> for KeptChange {
+    fn from(kept: Kept) -> Self {
+        let (row, field, reason) = match kept {
+            Kept::Key(key) => return Self(None, key.to_string(), None, "changed"),
+            Kept::Field(row, field) => (row, Some(field.to_string()), "changed"),
+            Kept::ChangedRow(row) => (row, None, "changed"),
+            Kept::DeletedRow(row) => (row, None, "deleted"),
+        };
+        Self(Some(row.collection().into()), row.id().into(), field, reason)
+    }
 }
 
 impl TryFrom<WriteRequest> for WriteBatch {
@@ -218,6 +241,7 @@ impl TryFrom<EncodedChange> for FieldChange {
             "confirm" => FieldOperation::Confirm(value),
             "keep" => FieldOperation::Keep(value),
             "assign" => FieldOperation::Assign(value),
+            "merge" => FieldOperation::Merge(value),
             "add" => FieldOperation::Add(value),
             "remove" => FieldOperation::Remove(value),
             _ => FieldOperation::Increment(counter::decode(&value).ok_or(CommandError::Malformed)?),
@@ -246,6 +270,7 @@ impl From<Executed> for WriteOutcome {
                 .collect(),
             undo_record: outcome.undo_record.map(Bytes),
             is_irreversible: outcome.is_irreversible,
+            kept: outcome.kept.into_iter().map(Into::into).collect(),
         }
     }
 }

@@ -32,7 +32,7 @@ const FIELDS: Record<string, Record<'stored' | 'edited' | 'updated', unknown[]> 
     stored: [{ city: 'Bonn', zip: '53111' }],
     empty: { city: '', zip: '' },
     edited: [{ city: 'Beuel' }, { city: 'Faro' }, { zip: '8000' }],
-    updated: [assign({ city: 'Porto', zip: '4000' })],
+    updated: [assign({ city: 'Porto', zip: '4000' }), undefined],
   },
 };
 

@@ -85,9 +85,8 @@ describe('concurrent changes', () => {
     expect([await card(ben), await ben.cards.conflicts()]).toEqual([{ title: 'Mine' }, []]);
   });
 
-  it('by 200 members all stay, and a surplus of values of one field is reported', async () => {
+  it('by 200 members all stay, also as values of one field', async () => {
     const { ada } = await two({});
-    const errors = errorsOf(ada.store);
     const options = { storage: 'memory', relays: [] } as const;
     const before = await ada.store.export();
     const numbers = Array.from({ length: 200 }, (_, n) => n);
@@ -97,10 +96,10 @@ describe('concurrent changes', () => {
       await ada.store.import(await other.export());
     }
     expect(await card(ada)).toMatchObject(Object.fromEntries(numbers.map((n) => [`field ${n}`, n])));
-    await expect.poll(() => siblings(ada, 'title')).toHaveLength(16);
-    await expect
-      .poll(() => errors.at(-1))
-      .toMatchObject({ code: 'LimitReached', message: expect.stringContaining('title') });
+    // A merge of crowded keys would be due by then.
+    await skipTime(20_000);
+    await ada.store.set('wake', 1);
+    expect(await siblings(ada, 'title')).toHaveLength(200);
   });
 
   it('name the last writer, also after one whose clock is ahead, and also for a removal', async () => {

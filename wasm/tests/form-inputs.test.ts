@@ -2,7 +2,7 @@
 import { type Collection, confirmed, defineCollection, increment, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { fieldsOf, skipTime } from './cards.js';
+import { card, fieldsOf, skipTime, two } from './cards.js';
 import { meet, member, withRows } from './store.js';
 
 const NOON = new Date(2027, 0, 5, 12, 34, 56, 789);
@@ -124,7 +124,9 @@ describe.each([
     address: z.object({ city: z.string(), zip: z.string() }).nullish(),
   });
 
-  /** Ben and then Ada save forms of one row. Returns its fields, and the values of its conflicts. */
+  /**
+   * Ben and then Ada save forms of one row. Returns its fields, and the values of its conflicts.
+   */
   async function saveBoth(row: object, bens: object, adas: object) {
     const [ada, ben] = [await member(), await member()];
     const mine = (await withRows(ada, defineCollection(SCHEMA))).rows as unknown as Collection;
@@ -153,6 +155,13 @@ describe.each([
     ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],
     ['a removed set', { tags: new Set('a') }, { tags: undefined }, { tags: new Set('ab') }, { tags: new Set('b') }],
     [
+      'a removed object',
+      { address: ADDRESS },
+      { address: undefined },
+      { address: { ...ADDRESS, city: 'Beuel' } },
+      { address: { ...ADDRESS, city: 'Beuel' } },
+    ],
+    [
       'a missing object',
       {},
       { address: { ...ADDRESS, city: '' } },
@@ -162,4 +171,16 @@ describe.each([
   ])('%s merges without a conflict', async (_, row, bens, adas, expected) => {
     expect(await saveBoth(row, bens, adas)).toEqual([expected, {}]);
   });
+});
+
+it('an object that is saved beside its removal has the properties of earlier saves', async () => {
+  const { ada, ben, sync } = await two({ style: ADDRESS });
+  const save = async (style: Record<string, unknown>) =>
+    ada.cards.form((await ada.cards.get('r')) as never).save({ style });
+  await save({ ...ADDRESS, city: 'Beuel' });
+  await sync();
+  await ben.cards.update('r', { style: undefined });
+  await save({ city: 'Beuel', zip: '53225' });
+  await sync();
+  expect(await card(ben)).toEqual({ style: { city: 'Beuel', zip: '53225' } });
 });

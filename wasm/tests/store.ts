@@ -82,7 +82,9 @@ export function lastingStorage(): OpenOptions['storage'] {
   return host?.runsIn === 'chromium' ? 'indexeddb' : { directory: temporaryFolder() };
 }
 
-/** Opens a store on the host of this project, if that has one, in place of the default or memory. */
+/**
+ * Opens a store on the host of this project, if that has one, in place of the default or memory.
+ */
 async function onHost<S extends Schema>(
   name: string,
   options: OpenOptions<S> | undefined,

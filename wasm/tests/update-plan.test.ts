@@ -1,4 +1,6 @@
-/** The plan of an update, by the definition of its collection and the tab's knowledge of its row. */
+/**
+ * The plan of an update, by the definition of its collection and the tab's knowledge of its row.
+ */
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Origin, toEdit } from '../ts/collections/edit.js';

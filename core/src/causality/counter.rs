@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use super::{StoredValue, Value};
+use super::{Entry, Kind, StoredValue, Value};
 
 /// The largest count, which is the largest integer that JavaScript represents exactly.
 pub const COUNT_MAX: i64 = (1 << 53) - 1;
@@ -63,6 +63,15 @@ pub fn decode(bytes: &[u8]) -> Option<i64> {
         1 => Some(!argument),
         _ => None,
     }
+}
+
+/// Returns the sum of the counters among some siblings, if there are any.
+pub(crate) fn sum(siblings: &[Entry]) -> Option<i64> {
+    let mut sum = None;
+    for entry in siblings.iter().filter(|entry| entry.kind == Kind::Counter) {
+        sum.get_or_insert_with(Sum::default).add_stored(&entry.value);
+    }
+    sum.map(Sum::get)
 }
 
 /// The sum of the subtotals of a counter.

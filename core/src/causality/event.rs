@@ -24,6 +24,12 @@ pub fn is_reserved(key: &str) -> bool {
     key.starts_with('\0')
 }
 
+/// Returns whether a key holds an update of a document: `·collection·id·field·u…`.
+pub(crate) fn is_update(key: &str) -> bool {
+    let part = key.strip_prefix('\0').and_then(|rest| rest.splitn(4, '\0').nth(3));
+    part.is_some_and(|part| part.starts_with('u'))
+}
+
 /// The bytes of a value, shared between the index, the outputs and readers.
 pub type Value = Arc<[u8]>;
 

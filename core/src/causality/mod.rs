@@ -14,6 +14,7 @@
 //! This module holds values and their algebra. The `store` module holds the live entries.
 
 mod context;
+mod count_end;
 pub mod counter;
 mod entry;
 mod equivocation;
@@ -26,8 +27,10 @@ mod succession;
 mod vector;
 
 pub use context::Context;
+pub(crate) use count_end::{END_EXPIRY, subtract_ends};
 pub use entry::{Entry, EntryRef};
 pub use equivocation::{Equivocation, Evidence};
+pub(crate) use event::is_update;
 pub use event::{Event, FIRST_PLAIN_KEY, Key, Kind, Op, Txn, Value, is_reserved};
 pub use frontier::{Frontier, Tip};
 pub use hash::{TxnHasher, event_fingerprint};

@@ -11,7 +11,7 @@ use super::Export;
 use crate::{
     budget::Budget,
     cache::Limits,
-    causality::{Dots, Entry, Frontier, Key, Kind, StoredValue, Value, VersionVector, counter},
+    causality::{Dots, Entry, Frontier, Key, Kind, StoredValue, Value, VersionVector, counter, subtract_ends},
     disk::{DiskEntry, DiskError, DiskReader},
     id::{AuthorId, Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
@@ -146,9 +146,10 @@ fn fill(
 /// subtotal under a key, so the subtotals of each counter are replaced by their sum.
 fn reauthor(author: AuthorId, entries: &[Entry]) -> Vec<Entry> {
     let superseded: OrderedSet<&Dot> = entries.iter().flat_map(|entry| entry.removes.iter()).collect();
+    let live = subtract_ends(entries.iter().filter(|entry| !superseded.contains(&entry.dot)));
     let mut sums: OrderedMap<&Key, counter::Sum> = OrderedMap::new();
     let mut rewritten: Vec<Entry> = Vec::new();
-    for entry in entries.iter().filter(|entry| !superseded.contains(&entry.dot)) {
+    for entry in &live {
         if entry.kind == Kind::Counter {
             let is_first = !sums.contains_key(&entry.key);
             sums.entry(&entry.key).or_default().add_stored(&entry.value);

@@ -6,6 +6,7 @@ use crate::{
     cache::Limits,
     id::{MemberId, StoreId},
     limits::{AUTHORS_MAX, FRONTIER_MAX},
+    membership::MEMBERS_MAX,
     store::BLOCK_DOTS_MAX,
     wire::{BUNDLE_BYTES, Frame},
 };
@@ -77,9 +78,10 @@ pub struct Config {
     /// Whether the driver keeps the stage on a disk: see
     /// [`Event::SaveBundle`](super::Event::SaveBundle).
     pub saves_stage: bool,
-    /// How many siblings of a key are kept. If there are more for some seconds, a merge event
-    /// removes those of the lowest rank.
+    /// If a key has more siblings for some seconds, a merge event removes the duplicates.
     pub siblings_max: usize,
+    /// How many different values of a key are kept. The merge event removes the lowest of the rest.
+    pub values_max: usize,
     /// The most authors in the version vector ([`AUTHORS_MAX`]). All members must use the same
     /// number, also for [`Self::tips_max`]. Only simulations use less, to reach the limits with few
     /// events.
@@ -125,6 +127,7 @@ impl Config {
             bundle_bytes: BUNDLE_BYTES,
             saves_stage: false,
             siblings_max: 16,
+            values_max: MEMBERS_MAX,
             authors_max: AUTHORS_MAX,
             capacity: None,
             tips_max: FRONTIER_MAX,

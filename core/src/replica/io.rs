@@ -396,7 +396,10 @@ pub enum Event {
         /// The peer.
         peer: Peer,
     },
-    /// A key had more siblings than [`super::Config::siblings_max`] for some seconds. A merge event
+    /// Another replica has deleted updates that own edits of a document build on, and some are on
+    /// the disk only. The driver reads them before it writes the next batch, and puts them back.
+    UpdatesLost(super::LostUpdates),
+    /// A key had more values than [`super::Config::values_max`] for some seconds. A merge event
     /// of this replica or another one has removed those of the lowest rank.
     SiblingsDropped {
         /// The key.

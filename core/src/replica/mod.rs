@@ -38,6 +38,7 @@ use alloc::collections::VecDeque;
 use core::cell::RefCell;
 
 pub(crate) use self::sessions::source::StoreAt;
+pub use self::upkeep::lost_updates::LostUpdates;
 pub use self::{
     config::Config,
     error::{CommandError, StorageFailure},
@@ -49,8 +50,8 @@ pub use self::{
     write::{
         restore::{EditedDocument, Restore, Restored},
         write_batch::{
-            CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation, Outcome,
-            RowAction, Seen, Write, WriteBatch,
+            CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, Kept, NewRow, Operation,
+            Outcome, RowAction, Seen, Write, WriteBatch,
         },
     },
 };

@@ -13,6 +13,9 @@ use crate::{
 /// The length of ids and versions before they are encoded. Each keystroke sends an id.
 const HASH_BYTES: usize = 12;
 
+/// Ends the id of a scrubbed update.
+const SCRUB_SUFFIX: &str = ".";
+
 /// The updates of one field.
 #[derive(Clone, Debug)]
 pub struct Document {
@@ -67,6 +70,17 @@ pub(crate) fn documents_in(row: &RowKey, entries: &[Entry]) -> Vec<DocumentVersi
 /// Returns the key of an update. It follows from the bytes, so storing one twice is harmless.
 pub(crate) fn update_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
     row.update(field, &short_hash(update))
+}
+
+/// Returns the key of an update that a scrub has written. It is no edit, so it keeps no deleted
+/// document alive.
+pub(crate) fn scrub_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
+    row.update(field, &(short_hash(update) + SCRUB_SUFFIX))
+}
+
+/// Returns whether the key of an update is a [`scrub_key`].
+pub(crate) fn is_scrub(key: &str) -> bool {
+    key.ends_with(SCRUB_SUFFIX)
 }
 
 fn short_hash(bytes: &[u8]) -> String {

@@ -6,7 +6,9 @@ use alloc::{borrow::Cow, vec::Vec};
 use super::{
     Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    digest, is_inert, is_marker, is_of_pin,
+    digest,
+    ended_counts::{EndedCounts, is_void},
+    is_inert, is_marker, is_of_pin,
     key::removal_hash,
     released, siblings_in,
 };
@@ -16,13 +18,14 @@ use crate::{
     time::Hlc,
 };
 
-/// How many concurrent values of one property are listed. Each makes a copy of the whole object,
-/// and merge events soon remove any further ones.
+/// How many concurrent values of one property are listed. Each makes a copy of the whole object.
+/// Further ones stay stored until a write replaces them.
 const PROPERTY_VALUES_MAX: usize = 16;
 
 /// The entries of one field.
 pub(crate) struct Field<'a> {
     row: &'a RowKey,
+    pub(super) heads: &'a [Entry],
     /// The entries under all its keys.
     pub(crate) entries: &'a [Entry],
     /// The whole values, with the initial ones as far as the heads can be read.
@@ -46,7 +49,7 @@ pub(crate) struct Shortfall<'a> {
     /// Those that a concurrent undo or delete has taken away.
     total: Total,
     /// The amount of those that were deleted.
-    pub(crate) deleted_amount: i128,
+    deleted_amount: i128,
 }
 
 /// An object or a set that items apply to.
@@ -61,6 +64,7 @@ pub(crate) struct Container<'a> {
 impl<'a> Field<'a> {
     pub(super) fn new(
         row: &'a RowKey,
+        heads: &'a [Entry],
         entries: &'a [Entry],
         initial: Result<Vec<Candidate<'a>>, Unreadable>,
         stamp: Option<&'a Entry>,
@@ -76,6 +80,7 @@ impl<'a> Field<'a> {
         };
         Self {
             row,
+            heads,
             entries,
             whole,
             hidden_seeds,
@@ -166,13 +171,21 @@ impl<'a> Field<'a> {
     /// one counts that has ended the most.
     pub(crate) fn removed_total(&self) -> Total {
         let shortfalls = self.shortfalls();
+        let by_deletes = EndedCounts::of(self.row, self);
         let mut most = None;
-        for entry in &self.whole.entries {
+        for entry in self.whole.entries.iter().filter(|entry| !is_void(entry, self.heads)) {
             if let Some((ended, marker)) = Total::of_marker(&entry.value).zip(entry.value.loaded()) {
-                most = most.max(Some(ended - Shortfall::of(&shortfalls, entry.hlc, marker).total));
+                let own = ended - Shortfall::of(&shortfalls, entry.hlc, marker).total;
+                most = most.max(Some(own + by_deletes.beyond(entry.hlc, marker)));
             }
         }
         most.unwrap_or_default()
+    }
+
+    /// Returns the amount that deletes add to a whole value, given the [`Self::shortfalls`].
+    pub(crate) fn offset_of(&self, shortfalls: &[Shortfall<'_>], hlc: Hlc, value: &[u8]) -> i128 {
+        let ended = EndedCounts::of(self.row, self).beyond(hlc, value);
+        Shortfall::of(shortfalls, hlc, value).deleted_amount - ended.amount
     }
 
     /// Compares each basis with its subtotal, and returns the differences, the latest first.
@@ -338,7 +351,7 @@ impl<'a> Field<'a> {
             let shortfalls = self.shortfalls();
             for (value, entry) in values {
                 let Some(integer) = integer_of(value) else { continue };
-                let amount = total.amount + Shortfall::of(&shortfalls, entry.hlc, value).deleted_amount;
+                let amount = total.amount + self.offset_of(&shortfalls, entry.hlc, value);
                 if amount != 0 {
                     *value = plus(integer, amount);
                 }
@@ -350,7 +363,10 @@ impl<'a> Field<'a> {
     /// Returns the first container with its items, or nothing if these make no difference. If
     /// properties are in conflict, the second result has the second value of each, and so on.
     fn merge_items(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Shown<'a>>, Unreadable> {
-        let is_item = |entry: &&'a Entry| self.part(entry).is_of_items() && !is_of_pin(entry);
+        let is_item = |entry: &&'a Entry| {
+            let part = self.part(entry);
+            part.is_of_items() && part != Part::Rest && !is_of_pin(entry)
+        };
         let Some(first_item) = self.parts().iter().find(is_item).or_else(|| released::trace(self)) else {
             return Ok(Vec::new());
         };
@@ -367,7 +383,11 @@ impl<'a> Field<'a> {
             return Ok(Vec::new());
         }
         let mut kept = container.map_or_default(|container| container.items);
-        if whole.is_some_and(|whole| whole.origin.is_some()) {
+        if kind == Item::Property && whole.is_none() && items.iter().any(|(_, values)| !values.is_empty()) {
+            kept.splice(..0, self.rest());
+            kept.sort_by_key(|(name, _)| *name);
+            kept.dedup_by_key(|(name, _)| *name);
+        } else if whole.is_some_and(|whole| whole.origin.is_some()) {
             kept.retain(|(_, value)| *value != cbor::UNDEFINED);
         }
         kept.retain(|(name, _)| items.binary_search_by(|(other, _)| other[..].cmp(name)).is_err());
@@ -395,7 +415,7 @@ impl<'a> Field<'a> {
 
 impl Shortfall<'_> {
     /// Returns that of a whole value, given the result of [`Field::shortfalls`].
-    pub(crate) fn of(all: &[Self], hlc: Hlc, value: &[u8]) -> Self {
+    fn of(all: &[Self], hlc: Hlc, value: &[u8]) -> Self {
         let owner = (hlc, &*digest(value));
         let found = all.get(all.partition_point(|one| one.owner > owner));
         found.filter(|one| one.owner == owner).copied().unwrap_or_default()

@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
-use super::{Candidate, Field, RowKey, Unreadable, cbor, pruned::Unwrapped, released};
-use crate::causality::Entry;
+use super::{Candidate, Field, RowKey, Unreadable, cbor, notes, pruned::Unwrapped, released};
+use crate::{causality::Entry, id::MemberId};
 
 /// The CBOR tag 128 in front of the map of a head that a seed has written.
 pub(crate) const SEED_TAG: &[u8] = &[0xd8, 128];
@@ -33,7 +33,13 @@ impl<'a> Fields<'a> {
     /// Returns the entry with the greatest timestamp.
     pub(super) fn latest(&self) -> Option<&'a Entry> {
         let entries = self.heads.iter().chain(self.later);
+        let entries = entries.filter(|entry| self.heads.is_empty() || !notes::is_note(self.row, entry));
         entries.max_by_key(|entry| (entry.hlc, entry.dot))
+    }
+
+    /// Returns the member that has written an entry, or the original of this copy.
+    pub(super) fn author_of(&self, entry: &Entry) -> MemberId {
+        notes::author_of(entry, notes::notes_in(self.row, self.later))
     }
 
     /// Returns the names of all fields that have an entry or an initial value, in canonical order.
@@ -57,7 +63,13 @@ impl<'a> Fields<'a> {
             let found = initial[from..].iter().take_while(|(other, _)| *other == name);
             found.map(|(_, candidate)| *candidate).collect()
         });
-        Field::new(self.row, entries, initial, released::stamp(self.row, self.later))
+        Field::new(
+            self.row,
+            self.heads,
+            entries,
+            initial,
+            released::stamp(self.row, self.later),
+        )
     }
 }
 

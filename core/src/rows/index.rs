@@ -306,7 +306,7 @@ fn sort_keys(columns: &[Column], row: &RowKey, entries: &[Entry]) -> Result<Vec<
         let value = match field.as_str() {
             "id" => Some(cbor::encode_text(row.id()).into()),
             "updatedAt" => Some(counter::encode(latest()?.hlc.timestamp().0 as i64).to_vec().into()),
-            "updatedBy" => Some(cbor::encode_text(&latest()?.dot.author.member().to_string()).into()),
+            "updatedBy" => Some(cbor::encode_text(&fields.author_of(latest()?).to_string()).into()),
             name => fields.get(name).values()?.into_iter().next().map(|(value, _)| value),
         };
         let start = keys.len();

@@ -24,7 +24,7 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 use super::{cbor, digest, register::is_digest};
 use crate::{
     causality::{Entry, Key},
-    id::Dot,
+    id::{AuthorId, Dot},
 };
 
 const SEPARATOR: char = '\0';
@@ -114,6 +114,10 @@ impl RowKey {
         self.below(field, "d", "")
     }
 
+    pub(crate) fn rest(&self, field: &str) -> Key {
+        self.below(field, "o", "")
+    }
+
     /// Returns the key of an author's subtotal among the sorted entries of a row, or a new key.
     ///
     /// A new key has the number of the author's last event. Otherwise a subtotal that begins again
@@ -125,6 +129,14 @@ impl RowKey {
             Some(entry) => entry.key.clone(),
             None => alloc::format!("{prefix}{}", last.n).into(),
         }
+    }
+
+    /// Returns the author that counts under the key of a subtotal.
+    pub(crate) fn counting_author(&self, subtotal: &str) -> Option<AuthorId> {
+        let name = subtotal.strip_prefix(self.below(self.field_of(subtotal)?, "+", "").as_str())?;
+        let mut author = AuthorId([0; 16]);
+        Base64UrlUnpadded::decode(name.get(..Base64UrlUnpadded::encoded_len(&author.0))?, &mut author.0).ok()?;
+        Some(author)
     }
 
     /// Returns the key of a basis, given the key of the subtotal and the stored value.
@@ -210,6 +222,7 @@ impl RowKey {
             None if part.is_empty() => Part::Whole,
             Some(("\0", _)) => Part::Whole,
             Some(("d", "")) => Part::Start,
+            Some(("o", "")) => Part::Rest,
             Some(("+", _)) => Part::Subtotal,
             Some(("b", _)) => Part::Basis,
             Some(("p", rest)) => Part::Property(match rest.rsplit_once(SEPARATOR) {
@@ -240,6 +253,7 @@ pub(crate) enum Place<'a> {
 pub(crate) enum Part<'a> {
     Whole,
     Start,
+    Rest,
     Subtotal,
     Basis,
     Property(&'a str),
@@ -259,11 +273,11 @@ pub(crate) enum Item {
 }
 
 impl Part<'_> {
-    /// Returns whether this is an item or its removal. Setting the field replaces those.
+    /// Returns whether this is an item, its removal or a rest. Setting the field replaces those.
     pub(crate) fn is_of_items(self) -> bool {
         matches!(
             self,
-            Self::Property(_) | Self::Text(_) | Self::Number(_) | Self::Removal(_)
+            Self::Rest | Self::Property(_) | Self::Text(_) | Self::Number(_) | Self::Removal(_)
         )
     }
 

@@ -10,17 +10,20 @@
 pub(crate) mod cbor;
 mod dead;
 mod document;
+mod ended_counts;
 mod entries;
 mod field;
 mod fields;
 mod index;
 mod key;
 mod lifetime;
+mod notes;
 mod packed_map;
 mod pruned;
 mod query;
 mod register;
 pub(crate) mod released;
+mod rest;
 mod row;
 mod sort_key;
 mod subtotal;
@@ -31,22 +34,25 @@ mod version;
 
 pub(crate) use dead::{Split, spells_removed_element, split_dead};
 pub use document::{Document, DocumentVersion};
-pub(crate) use document::{documents_in, update_key, updates_in};
+pub(crate) use document::{documents_in, is_scrub, scrub_key, update_key, updates_in};
+pub(crate) use ended_counts::{delete_marker_key, has_no_count, is_delete_marker, is_of_ended_count};
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
 pub(crate) use entries::{entries_of, folded_entries, live_entries, rank_order, siblings_in, stored_size};
-pub(crate) use field::{Field, Shortfall, integer_of, items_of};
+pub(crate) use field::{Field, integer_of, items_of};
 pub(crate) use fields::{Fields, SEED_TAG};
 pub use index::Indexes;
 pub(crate) use key::{Item, Part, Place, is_name};
 pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
+pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use query::{Column, Page, Query, Selection};
 pub(crate) use register::{
     Candidate, DIGEST_BYTES_MAX, PIN, REMINDER, RENEWAL, Register, TRACE, digest, holds, is_inert, is_marker,
     is_of_pin, outranks,
 };
+pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
 pub use sort_key::write_sort_key;
 pub(crate) use subtotal::{Subtotal, Total};

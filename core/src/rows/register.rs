@@ -11,7 +11,7 @@ use core::cmp::Reverse;
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{RowKey, Total, Unreadable, cbor, pruned::Unwrapped, released};
+use super::{RowKey, Total, Unreadable, cbor, is_delete_marker, pruned::Unwrapped, released};
 use crate::causality::{Entry, first_occurrences};
 
 /// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
@@ -239,10 +239,10 @@ pub(crate) fn is_marker(entry: &Entry) -> bool {
     holds(entry, cbor::UNDEFINED) || is_inert(entry) || Total::of_marker(&entry.value).is_some()
 }
 
-/// Returns whether an entry is a trace, a pin, a reminder or a renewal. None replaces an embedded
-/// value.
+/// Returns whether an entry is a trace, a pin, a reminder, a renewal or the marker of a delete.
+/// None replaces an embedded value.
 pub(crate) fn is_inert(entry: &Entry) -> bool {
-    holds(entry, TRACE) || is_of_pin(entry)
+    holds(entry, TRACE) || is_of_pin(entry) || is_delete_marker(entry)
 }
 
 /// Returns whether an entry is a pin, a reminder or a renewal.

@@ -130,8 +130,8 @@ impl Row {
             documents: documents_in(key, fields.later),
             is_deleted: fields.heads.is_empty(),
             updated_at: latest.hlc.timestamp(),
-            updated_by: latest.dot.author.member(),
-            version: RowVersion::of(entries),
+            updated_by: fields.author_of(latest),
+            version: RowVersion::of(key, entries),
         })
     }
 }
@@ -152,7 +152,7 @@ fn merge_fields(
         if has_record {
             authors.push(FieldAuthor {
                 field: Key::from(*name),
-                by: entry.dot.author.member(),
+                by: fields.author_of(entry),
                 at: entry.hlc.timestamp(),
             });
         }
@@ -162,7 +162,7 @@ fn merge_fields(
         if values.len() > 1 || fields.heads.is_empty() {
             let values = values.iter().map(|(value, entry)| FieldValue {
                 value: Value::from(&value[..]),
-                by: entry.dot.author.member(),
+                by: fields.author_of(entry),
                 at: entry.hlc.timestamp(),
             });
             conflicts.push(Conflict {

@@ -61,6 +61,17 @@ impl Subtotal {
         Self { revision, total }
     }
 
+    /// Returns its numbers, as [`Self::from_numbers`] takes them.
+    pub(super) fn numbers(self) -> [i64; 3] {
+        [self.revision, self.total.increments, self.total.amount].map(|number| number as i64)
+    }
+
+    pub(super) fn from_numbers(numbers: [i64; 3]) -> Self {
+        let [revision, increments, amount] = numbers.map(i128::from);
+        let total = Total { increments, amount };
+        Self { revision, total }
+    }
+
     /// Returns the encoding of the next revision. `None` if it overflows.
     pub(crate) fn plus(self, change: Total) -> Option<Value> {
         let Total { increments, amount } = self.total + change;

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Part, Place, RowKey, fold, is_pruned, live_entries, spells_removed_element, split_dead};
+use super::{Part, Place, RowKey, fold, is_pruned, live_entries, spells_removed_element, split_dead, stale_rests};
 use crate::{
     causality::{Entry, EntryRef, Key, Succession, VersionVector},
     store::{Scan, Status, Store},
@@ -109,5 +109,6 @@ fn may_have_dead_values(row: &RowKey, mut entries: Vec<Entry>) -> bool {
     predecessors.any(|succession| dots.binary_search(&succession.dot).is_err())
         || entries.iter().any(|entry| spells_removed_element(row, entry))
         || fields.any(may_hide)
+        || !stale_rests(row, &entries).is_empty()
         || !split_dead(row, &entries, |_| true).is_empty()
 }

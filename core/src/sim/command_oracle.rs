@@ -16,8 +16,8 @@ use crate::{
         Command, CommandId, FieldOperation, Key, Operation, Outcome, Replica, RowAction, Scan, Value, VersionVector,
         Write,
     },
-    rows::RowKey,
-    store::{Batch, Status},
+    rows::{self, RowKey},
+    store::{Batch, Removed, Status},
 };
 
 /// The commands of one replica.
@@ -86,7 +86,7 @@ impl CommandOracle {
                     }
                 }
             }
-            Command::Clear => effect.removes.extend(lasting(&before)),
+            Command::Clear => effect.removes.extend(lasting(before.iter().filter(is_uncounted))),
             Command::Join => {}
         }
         stats.commands_delayed += u64::from(replica.has_work());
@@ -107,9 +107,13 @@ impl CommandOracle {
             // The disk was replaced by that of another replica.
             effect = Effect::default();
         }
+        // The undo of a first increment also removes the subtotals whose sum is 0.
+        let values = before
+            .iter()
+            .filter(|entry| entry.kind == Kind::Value && entry.ended_dot().is_none());
         effect
             .keeps
-            .extend(before.iter().map(|entry| entry.dot).filter(|dot| !is_own(dot, replica)));
+            .extend(values.map(|entry| entry.dot).filter(|dot| !is_own(dot, replica)));
         effect
     }
 
@@ -146,7 +150,11 @@ impl Effect {
         let is_in_unit = |entry: &&Entry| {
             Some(RowKey::of(&entry.key).as_ref().map_or(&entry.key, RowKey::head)) == unit_of(operation)
         };
-        let entries = before.iter().filter(is_in_unit);
+        // The model of counts checks their ends.
+        let entries = before
+            .iter()
+            .filter(is_in_unit)
+            .filter(|entry| entry.ended_dot().is_none());
         match operation.without_expiry() {
             Operation::Key(
                 Write::Put {
@@ -164,13 +172,15 @@ impl Effect {
                     }
                 }
             }
-            Operation::Key(Write::Put { key, .. }) => {
+            Operation::Key(Write::Put { key, .. }) if operation == operation.without_expiry() => {
                 self.overwrite(key, replica, stats);
                 let expired = entries.filter(|entry| replica.store().is_expired(entry.expires));
                 self.removes.extend(expired.map(|entry| entry.dot));
             }
-            Operation::Key(Write::Delete { .. }) => self.removes.extend(entries.map(|entry| entry.dot)),
-            Operation::Row(_, RowAction::Delete(_)) => self.removes.extend(lasting(entries)),
+            Operation::Key(Write::Put { .. } | Write::Delete { .. }) => {
+                self.removes.extend(entries.map(|entry| entry.dot))
+            }
+            Operation::Row(_, RowAction::Delete(_)) => self.removes.extend(lasting(entries.filter(is_uncounted))),
             Operation::Row(row, RowAction::Update(changes)) => match &changes[0].operation {
                 FieldOperation::Set(value) => {
                     let key = row.field(&changes[0].field);
@@ -211,13 +221,15 @@ impl Effect {
     }
 
     fn check(&self, txn: &Batch, replica: &Replica) -> Result<(), String> {
-        // A successor holds no write of its own.
-        let removed = txn
-            .removed
-            .iter()
-            .filter(|removed| Succession::of(&removed.key).is_none());
-        for dot in removed.map(|removed| &removed.dot) {
-            let is_later = self.before.iter().all(|entry| entry.dot != *dot);
+        let removed = txn.removed.iter().filter(|removed| is_write(&removed.key));
+        for Removed { dot, key, .. } in removed {
+            // A later subtotal has increments that the caller has read.
+            let is_continued =
+                |entry: &Entry| entry.kind == Kind::Counter && entry.key == *key && entry.dot.author == dot.author;
+            let is_later = self
+                .before
+                .iter()
+                .all(|entry| entry.dot != *dot && !is_continued(entry));
             // An undone delete also removes the expired entries of its row (PROTOCOL.md, "Undo").
             let has_expired =
                 |entry: &Entry| RowKey::of(&entry.key).is_some() && replica.store().is_expired(entry.expires);
@@ -243,15 +255,15 @@ impl Effect {
         let is_latest = txn.frontier.tips() == replica.frontier();
         let is_removed = |entry: &&Entry| txn.removed.iter().any(|removed| removed.dot == entry.dot);
         let is_of_row = |entry: &&Entry| is_reserved(&entry.key);
-        let is_no_successor = |entry: &&Entry| Succession::of(&entry.key).is_none();
+        let is_written = |entry: &&Entry| is_write(&entry.key);
         let removed = self
             .before
             .iter()
             .filter(is_removed)
             .filter(is_of_row)
-            .filter(is_no_successor);
+            .filter(is_written);
         let values = removed.filter(|entry| !replica.store().is_expired(entry.expires) && !entry.value.is_hollow());
-        let added = txn.entries.iter().filter(is_of_row).filter(is_no_successor);
+        let added = txn.entries.iter().filter(is_of_row).filter(is_written);
         let undo = Self {
             removes: lasting(added.clone()).collect(),
             puts: values
@@ -272,6 +284,16 @@ fn unit_of(operation: &Operation) -> Option<&Key> {
         Operation::Row(row, _) => Some(row.head()),
         _ => None,
     }
+}
+
+/// Returns whether a key holds a write of its own, unlike that of a successor or a note.
+fn is_write(key: &Key) -> bool {
+    RowKey::of(key).is_none_or(|row| Succession::of(key).is_none() && !key[row.head().len()..].starts_with("\0\0"))
+}
+
+/// Returns whether a delete of its row has to remove an entry.
+fn is_uncounted(entry: &&Entry) -> bool {
+    RowKey::of(&entry.key).is_none_or(|row| !rows::is_of_ended_count(&row, entry))
 }
 
 /// Returns the dots of the entries that cannot expire while a command waits.

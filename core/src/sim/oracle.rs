@@ -13,7 +13,7 @@ use alloc::{
 };
 
 use crate::{
-    causality::{Dots, Key, Kind, counter},
+    causality::{Dots, END_EXPIRY, Key, Kind, counter},
     id::{AuthorId, Dot},
     replica::{Replica, Scan, Value, VersionVector},
     store::{Batch, RequestId},
@@ -346,7 +346,14 @@ impl Oracle {
                 *alone = false;
             }
         }
-        for (key, (sum, alone)) in keys {
+        // The model of counts checks the keys in which a delete has ended subtotals.
+        let has_ends = |key| {
+            replica
+                .store()
+                .live_siblings(key)
+                .any(|entry| entry.expires == Some(END_EXPIRY))
+        };
+        for (key, (sum, alone)) in keys.into_iter().filter(|(key, _)| !has_ends(key)) {
             // A single subtotal is shown as it is. Only a hostile one exceeds the range.
             let counters = live.iter().filter(|put| put.subtotal.is_some() && *put.key == *key);
             let max = if counters.count() > 1 { (1 << 53) - 1 } else { i128::MAX };

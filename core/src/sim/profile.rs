@@ -237,6 +237,7 @@ impl Profile {
             leaves_bytes_max: self.leaves_bytes_max,
             vector_authors_max: self.vector_authors_max,
             siblings_max: self.siblings_max,
+            values_max: self.siblings_max,
             authors_max,
             tips_max,
             values: self.values,

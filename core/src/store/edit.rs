@@ -11,6 +11,7 @@ use crate::{
     budget::Budget,
     causality::{
         Dots, Entry, Equivocation, Event, Frontier, Op, Succession, Tip, Txn, Value, VersionVector, is_reserved,
+        is_update,
     },
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
@@ -329,6 +330,10 @@ impl<'a> Edit<'a> {
         store.step.removed.push(slot);
         let dot = store.authors.dot(store.slots[slot].dot());
         store.drop_sync_points_with(&dot);
+        if state == State::Removing && is_update(&store.keys.get(key).text) {
+            let update = store.entry(slot).into();
+            store.removed_updates.push(update);
+        }
         let entry = &store.slots[slot];
         store.step.batch.removed.push(Removed {
             dot,

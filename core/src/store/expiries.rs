@@ -9,6 +9,7 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::{Change, EntryRef, Origin, Store, entry_slot::Slot};
 use crate::{
+    causality::END_EXPIRY,
     ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
 };
@@ -29,7 +30,10 @@ impl Expiries {
 
     pub(super) fn insert(&mut self, slot: Slot, at: Timestamp) {
         self.by_slot.insert(slot, at);
-        self.by_time.insert((at, slot));
+        // The end of a count is always hidden, and stays.
+        if at != END_EXPIRY {
+            self.by_time.insert((at, slot));
+        }
     }
 
     pub(super) fn remove(&mut self, slot: Slot) {
@@ -108,6 +112,11 @@ impl Store {
             self.expiries.get(slot) <= Some(until.unwrap_or(self.expiries.hidden_until))
         };
         entry.is_visible(after_step) && !(entry.is_expiring && is_hidden())
+    }
+
+    /// Returns whether an entry is the end of a count.
+    pub(super) fn is_end(&self, slot: Slot) -> bool {
+        self.slots[slot].is_expiring && self.expiries.get(slot) == Some(END_EXPIRY)
     }
 
     /// Returns whether readers see an entry now.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     budget::Budget,
-    causality::{Dots, Entry, Equivocation, Frontier, Value, VersionVector},
+    causality::{Dots, END_EXPIRY, Entry, Equivocation, Frontier, Value, VersionVector},
     id::Dot,
     limits::DOT_NUMBER_MAX,
 };
@@ -73,12 +73,14 @@ impl Loader {
         }
         let key = store.keys.find_or_add(&entry.key);
         match store.keys.get(key).head {
+            // Readers never see the end of a count.
+            NO_SLOT if entry.expires == Some(END_EXPIRY) => {}
             NO_SLOT => store.totals.add(&entry.key, &entry.value),
             head => {
                 // `finish` adds the size of keys with several entries, because it depends on the
                 // winner.
                 let EntrySlot { value, next, .. } = &store.slots[head];
-                if *next == NO_SLOT {
+                if *next == NO_SLOT && !store.is_end(head) {
                     store.totals.subtract(&entry.key, value);
                 }
                 self.keys_with_siblings.push(key);

@@ -133,6 +133,8 @@ pub struct Store {
     siblings_max: usize,
     /// The keys that a step has left with more than `siblings_max` siblings.
     crowded: Vec<Key>,
+    /// The updates of documents that steps have removed.
+    removed_updates: Vec<Entry>,
     /// Search indexes for keys with long chains of siblings.
     sibling_indexes: OrderedMap<KeyNumber, SiblingIndex>,
     /// For each key whose winner is one of several counters: the sum that a plain read shows.
@@ -184,6 +186,7 @@ impl Store {
             key_ages: KeyAges::default(),
             siblings_max,
             crowded: Vec::new(),
+            removed_updates: Vec::new(),
             sibling_indexes: OrderedMap::new(),
             sums: OrderedMap::new(),
             expiries: Expiries::default(),
@@ -301,6 +304,11 @@ impl Store {
     /// have fewer by the time of the call.
     pub fn take_crowded(&mut self) -> Vec<Key> {
         core::mem::take(&mut self.crowded)
+    }
+
+    /// Returns the updates of documents that were removed since the last call.
+    pub(crate) fn take_removed_updates(&mut self) -> Vec<Entry> {
+        core::mem::take(&mut self.removed_updates)
     }
 
     /// Returns whether a key has too many siblings after the step under way.

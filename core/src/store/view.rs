@@ -10,9 +10,9 @@ use super::{
 };
 use crate::{
     causality::{
-        Context, Dots, EntryRef, Key, Kind, StoredValue,
+        Context, Dots, Entry, EntryRef, Key, Kind, StoredValue,
         counter::{self, Sum},
-        distinct,
+        distinct, subtract_ends,
     },
     id::{AuthorId, Dot},
 };
@@ -45,6 +45,12 @@ impl Store {
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
         let slots = self.chain_of(key);
         slots.filter(|slot| self.is_shown(*slot)).map(|slot| self.entry(slot))
+    }
+
+    /// Returns the live entries of a plain key by rank, each subtotal less the amount that has
+    /// ended.
+    pub(crate) fn counted_siblings(&self, key: &str) -> Vec<Entry> {
+        subtract_ends(Vec::from_iter(self.live_siblings(key).map(Entry::from)).iter())
     }
 
     /// Returns the context of a key: the dots of all its live entries.
@@ -213,12 +219,7 @@ impl Store {
                     continue;
                 };
                 let siblings = self.distinct_values(key, after_step);
-                let sum = match winner.kind {
-                    Kind::Value => None,
-                    Kind::Counter => self
-                        .sum_of(key, after_step)
-                        .filter(|sum| !is_same_allocation(sum, &winner.value)),
-                };
+                let sum = self.shown_sum(key, winner, after_step);
                 let visible = self.to_winner(winner, sum.as_ref());
                 let slots = self.chain(key).filter(|slot| self.shows(*slot, after_step));
                 let siblings_hash = match siblings {
@@ -234,13 +235,20 @@ impl Store {
             }
         }
         let siblings = usize::from(winner.is_some());
-        let visible = winner.and_then(|winner| self.to_winner(winner, None));
+        let sum = winner.and_then(|winner| self.shown_sum(key, winner, after_step));
+        let visible = winner.and_then(|winner| self.to_winner(winner, sum.as_ref()));
         let view = KeyView {
             winner: visible,
             siblings,
             siblings_hash: 0,
         };
-        (view, None)
+        (view, sum)
+    }
+
+    /// Returns the sum that a key shows in place of its winner's value, if any.
+    fn shown_sum(&self, key: KeyNumber, winner: &EntrySlot, after_step: bool) -> Option<StoredValue> {
+        let sum = (winner.kind == Kind::Counter).then(|| self.sum_of(key, after_step))?;
+        sum.filter(|sum| !is_same_allocation(sum, &winner.value))
     }
 
     pub(super) fn to_winner(&self, winner: &EntrySlot, sum: Option<&StoredValue>) -> Option<Winner> {
@@ -260,6 +268,11 @@ impl Store {
             .shown_slots(key, after_step)
             .filter(|entry| entry.kind == Kind::Counter);
         let first = &counters.next()?.value;
+        let live = self.chain(key).filter(|slot| self.slots[*slot].is_visible(after_step));
+        if live.clone().any(|slot| self.is_end(slot)) {
+            let live = Vec::from_iter(live.map(|slot| Entry::from(self.entry(slot))));
+            return counter::sum(&subtract_ends(live.iter())).map(|sum| counter::encode(sum).into());
+        }
         let Some(second) = counters.next() else {
             return Some(first.clone());
         };

@@ -154,7 +154,7 @@ fn a_put_supersedes_only_the_subtotals_it_has_seen() {
     // The other replica had not seen the put. Its subtotal and the value are concurrent, and the
     // later one wins.
     for driver in [&a, &b] {
-        assert_eq!((read(driver), entries(driver)), (Some(7), 2));
+        assert_eq!((read(driver), entries(driver)), (Some(2), 2));
         assert_eq!(driver.replica.siblings(KEY).values.len(), 2, "a conflict");
     }
     b.now.0 += 1;
@@ -193,8 +193,8 @@ fn a_delete_keeps_concurrent_additions() {
     assert_eq!(read(&a), None);
     count(&mut b, 2);
     sync(&mut a, &mut b);
-    // The delete had seen a subtotal of 5, so it does not remove the later subtotal of 7.
-    assert_eq!((read(&a), read(&b)), (Some(7), Some(7)));
+    // The delete had seen 5 of the later subtotal of 7.
+    assert_eq!((read(&a), read(&b)), (Some(2), Some(2)));
     // After a delete that it has seen, an author counts from 0.
     a.transact([delete(KEY)]).expect("valid");
     count(&mut a, 4);

@@ -7,17 +7,17 @@ use std::time::Duration;
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},
     id::{AuthorId, Peer},
-    replica::{Event, Input, Key, Scan, Value},
+    replica::{Config, Event, Input, Key, Scan, Value},
     store::SIBLINGS_COUNTED_MAX,
     time::{Hlc, Timestamp},
     wire::Gossip,
 };
 
-use crate::support::{Driver, connect, gossip, put, settle};
+use crate::support::{Driver, config, connect, gossip, put, settle};
 
 /// Returns a replica that has received this many concurrent writes of one key.
 fn crowded(writers: u8, value: impl Fn(u8) -> String) -> Driver {
-    let mut reader = Driver::new(200);
+    let mut reader = keeping_16(200);
     for number in 0..writers {
         let mut writer = Driver::new(number);
         writer.now = writer.now + Duration::from_millis(number.into());
@@ -25,6 +25,13 @@ fn crowded(writers: u8, value: impl Fn(u8) -> String) -> Driver {
         gossip(&mut writer, &mut reader);
     }
     reader
+}
+
+fn keeping_16(seed: u8) -> Driver {
+    Driver::with(Config {
+        values_max: 16,
+        ..config(seed)
+    })
 }
 
 fn dropped(driver: &Driver) -> Vec<usize> {
@@ -45,7 +52,7 @@ fn a_merge_drops_the_values_of_lowest_rank_and_reports_them() {
     assert_eq!((reader.values("k"), reader.get("k")), (expected, winner));
     assert_eq!(dropped(&reader), [24]);
 
-    let mut other = Driver::new(201);
+    let mut other = keeping_16(201);
     connect(&mut reader, &mut other);
     settle(&mut reader, &mut other);
     assert_eq!(other.values("k"), reader.values("k"));
@@ -54,6 +61,19 @@ fn a_merge_drops_the_values_of_lowest_rank_and_reports_them() {
         other.replica.digest(),
         reader.replica.digest(),
         "nothing remains to be merged"
+    );
+}
+
+#[test]
+fn by_default_it_keeps_a_value_of_each_member() {
+    let mut reader = Driver::new(201);
+    let mut source = crowded(200, |number| format!("value {number}"));
+    connect(&mut source, &mut reader);
+    settle(&mut source, &mut reader);
+    reader.advance_time(Duration::from_secs(11));
+    assert_eq!(
+        (reader.replica.siblings("k").values.len(), dropped(&reader)),
+        (200, vec![])
     );
 }
 
@@ -81,7 +101,7 @@ fn a_merge_removes_duplicate_values_first_and_does_not_report_them() {
 #[test]
 fn a_replica_that_receives_a_merge_in_time_reports_it_and_writes_none() {
     let mut reader = crowded(40, |number| format!("value {number:02}"));
-    let mut other = Driver::new(201);
+    let mut other = keeping_16(201);
     connect(&mut reader, &mut other);
     settle(&mut reader, &mut other);
     reader.advance_time(Duration::from_secs(11));
@@ -109,7 +129,7 @@ fn a_write_that_supersedes_all_siblings_prevents_the_merge() {
 #[test]
 fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
     const VALUES: u64 = 3_000;
-    let mut reader = Driver::new(200);
+    let mut reader = keeping_16(200);
     // The order of arrival differs from the order of the timestamps.
     let timestamp = |n: u64| Hlc::at(Timestamp(1_700_000_000_000 - n * 1_237 % VALUES));
     for n in 1..=VALUES {

@@ -13,6 +13,7 @@ mod files;
 mod forks;
 mod gossip;
 mod hostile;
+mod leftovers;
 mod mailbox;
 mod members;
 mod offline_writes;

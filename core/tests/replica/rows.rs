@@ -256,14 +256,11 @@ fn a_put_wins_over_the_siblings_of_its_key_although_its_clock_is_behind() {
 }
 
 #[test]
-fn an_undo_record_covers_no_plain_key() {
+fn an_undo_record_covers_keys_and_rows() {
     let (mut ann, _) = pair();
     let undo = write(&mut ann, [Operation::Key(put("k", "ann")), set("r", "title", "tea")]);
     write(&mut ann, [undo]);
-    assert_eq!(
-        (ann.get("k"), values(&ann, "title")),
-        (Some("ann".into()), vec!["milk".into()])
-    );
+    assert_eq!((ann.get("k"), values(&ann, "title")), (None, vec!["milk".into()]));
 }
 
 #[test]

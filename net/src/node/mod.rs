@@ -156,6 +156,7 @@ impl Node {
                 self.replica.on_storage(event);
             }
             self.tick();
+            self.put_back_lost_updates().await;
         }
         self.finish_commands().await;
         if !self.replica.phase().is_running() {

@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 
 use gossipstore_core::{
-    replica::{Input, Replica},
+    replica::{Command, Input, Replica},
     time::Timestamp,
 };
 
@@ -14,6 +14,9 @@ impl Node {
     /// Passes new batches to the storage writer, which plans the next transaction. A long one is
     /// prepared in several turns.
     pub(super) fn persist(&mut self, now: Timestamp) {
+        if self.replica.with_disk(|disk, _| disk.has_lost_updates()) && !self.replica.phase().is_closing() {
+            return;
+        }
         let preview = self.replica.with_disk(DiskState::take_preview);
         let Some(writer) = &mut self.writer else { return };
         if let Some(preview) = preview {
@@ -28,6 +31,23 @@ impl Node {
             .replica
             .with_disk(|disk, replica| writer.plan(disk.take_batches(), replica.store(), now))
         {
+            self.yield_now.request();
+        }
+    }
+
+    /// Puts back the updates that own edits of deleted documents build on, while the disk has them.
+    pub(super) async fn put_back_lost_updates(&mut self) {
+        while let Some(lost) = self.replica.with_disk(|disk, _| disk.take_lost_updates()) {
+            let loaded = self.replica.load(lost.evicted_values()).await;
+            let loaded = loaded.unwrap_or_else(|error| {
+                tracing::warn!(%error, "the text that an edit of a deleted row builds on was not read");
+                Vec::new()
+            });
+            // Nobody waits for the result: the status tells of a storage that fails.
+            drop(
+                self.replica
+                    .command(Command::Write(lost.into_batch(&loaded).into()), None),
+            );
             self.yield_now.request();
         }
     }

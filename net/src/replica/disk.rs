@@ -6,7 +6,7 @@ use gossipstore_core::{
     causality::Key,
     disk::{Preview, PreviewVersion},
     id::Peer,
-    replica::{BatchId, CommandError, Input, Replica, StorageFailure, ValueRef},
+    replica::{BatchId, CommandError, Input, LostUpdates, Replica, StorageFailure, ValueRef},
     store::{Batch, Store, Totals},
 };
 
@@ -27,6 +27,8 @@ pub(crate) struct DiskState {
     /// The totals of the last commit. Those of the store also change when an entry expires.
     totals: Totals,
     loads: VecDeque<Load>,
+    /// No batch is written while these have to be read.
+    lost_updates: Vec<LostUpdates>,
     problem: Option<StorageFailure>,
     effects: Effects,
 }
@@ -87,6 +89,18 @@ impl DiskState {
 
     pub(super) fn take_effects(&mut self) -> Effects {
         mem::take(&mut self.effects)
+    }
+
+    pub(super) fn on_updates_lost(&mut self, lost: LostUpdates) {
+        self.lost_updates.push(lost);
+    }
+
+    pub(crate) fn has_lost_updates(&self) -> bool {
+        !self.lost_updates.is_empty()
+    }
+
+    pub(crate) fn take_lost_updates(&mut self) -> Option<LostUpdates> {
+        self.lost_updates.pop()
     }
 
     /// Takes the requested loads, for the node to run.

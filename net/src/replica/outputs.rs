@@ -123,6 +123,10 @@ impl State {
                 tracing::warn!(%key, values, "a key had too many siblings; the oldest were dropped");
                 Some(NodeEvent::SiblingsDropped { key, values })
             }
+            Event::UpdatesLost(lost) => {
+                self.disk.on_updates_lost(lost);
+                None
+            }
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::Agreed => {
                 self.roster.on_agreed();

@@ -9,7 +9,6 @@ import { check, checkEqual, type Device, expectNoEvent, setOnline, type World } 
 interface Act extends Edited {
   readonly kind: 'edit' | 'insert' | 'delete' | 'undo' | 'restore' | 'scrub';
   readonly saw: ReadonlySet<Act>;
-  readonly isOffline: boolean;
   /** Of a restore: the content of its backup. */
   readonly content?: string;
   isUndone?: boolean;
@@ -121,7 +120,10 @@ export class TextSchedule {
 
   async #sync(): Promise<void> {
     await this.#world.network.advance(0);
-    await expectNoEvent(this.#world, 'a device that does not edit writes nothing', () => this.#world.network.settle());
+    const settle = () => this.#world.network.settle();
+    // Beside a delete, a device puts back the base of its edits, or removes its scrubs.
+    if (this.#all('delete').length > 0) await settle();
+    await expectNoEvent(this.#world, 'a device that does not edit writes nothing', settle);
     const online = this.#people.filter(({ device }) => device.isOnline);
     const [first] = online;
     const expected = first && (await noteOf(first.store, this.#id)) && (await this.#shown(first.store));
@@ -271,11 +273,7 @@ export class TextSchedule {
         removals.length > 0 ||
         [letter, ...path].some((part) => erased.includes(part)) ||
         this.#all('restore').some(({ saw, content }) => saw.has(act) && !content?.includes(letter));
-      // The stated limit: a delete that was not undone may remove the updates that online typing
-      // builds on.
-      const isAtRisk = deletes.length > 0 && !act.isOffline;
-      if (exists && !isRemoved && !isAtRisk)
-        check(content.includes(letter), `a letter stays (${letter} is not in ${content})`);
+      if (exists && !isRemoved) check(content.includes(letter), `a letter stays (${letter} is not in ${content})`);
     }
   }
 
@@ -295,8 +293,8 @@ export class TextSchedule {
     return this.#acts.filter(({ kind }) => kinds.includes(kind));
   }
 
-  #record({ knows, device }: Person, kind: Act['kind'], details?: Partial<Act>): Act {
-    const act = { ...details, kind, saw: new Set(knows), isOffline: !device.isOnline };
+  #record({ knows }: Person, kind: Act['kind'], details?: Partial<Act>): Act {
+    const act = { ...details, kind, saw: new Set(knows) };
     this.#acts.push(act);
     knows.add(act);
     return act;

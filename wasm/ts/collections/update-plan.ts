@@ -98,7 +98,15 @@ export function planChanges(format: RowFormat, edits: readonly Edit[], known: Kn
       results.push({ field, value: result.value, version: replaced, resolvesConflict });
     }
     const sent = isConfirmed ? 'confirm' : kind === 'set' && isSame && seen === shown ? 'keep' : kind;
-    return { field, kind: sent, value: bytes, fallback: start?.bytes, version, isBlind };
+    // A form means its whole object, also if somebody removes that meanwhile.
+    return {
+      field,
+      kind: sent === 'assign' && origin?.items?.has(name) ? 'merge' : sent,
+      value: bytes,
+      fallback: start?.bytes,
+      version,
+      isBlind,
+    };
   });
   return { edits, changes, results };
 }

@@ -71,7 +71,9 @@ export class UsedUpgrades {
     return this.#read();
   }
 
-  /** Lists a record. Call it before the write, so that no device gets the record without its row. */
+  /**
+   * Lists a record. Call it before the write, so that no device gets the record without its row.
+   */
   add(collection: string, record: string): void {
     const id = collection + record;
     if (this.#listed.has(id)) return;

@@ -92,8 +92,6 @@ export interface DocumentSubscriber {
   /** The row may have changed. Resolves when that is shown, and never rejects. */
   refresh(): Promise<void>;
   onStatus(status: Status): void;
-  /** A backup may carry the stored updates to other devices. */
-  onExported(): void;
   /** The store is about to close. It waits for the writes that are deferred now. */
   onClosing(): void;
   /** The store has ended. */

@@ -138,10 +138,6 @@ export class Documents {
     return Promise.allSettled(saves).then(() => Promise.all(saves));
   }
 
-  onExported(): void {
-    for (const subscriber of this.#subscribers.keys()) subscriber.onExported();
-  }
-
   onClosing(): void {
     for (const subscriber of this.#subscribers.keys()) subscriber.onClosing();
   }

@@ -20,6 +20,7 @@ impl Replica {
     pub(in crate::replica) fn commit(&mut self, batch: Batch, changes: Vec<Change>, now: Timestamp) -> BatchId {
         self.report_changes(changes);
         self.prune_after(&batch);
+        self.keep_documents_whole(&batch);
         let id = self.persist(batch);
         self.durability.mark_changed();
         // The step may have left a key with too many siblings, or the frontier with too many tips.

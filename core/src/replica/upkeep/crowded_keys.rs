@@ -135,7 +135,7 @@ impl Replica {
         if keeps_all || Succession::of(key).is_some() {
             usize::MAX
         } else {
-            self.config.siblings_max.max(1)
+            self.config.values_max.max(1)
         }
     }
 

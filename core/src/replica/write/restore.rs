@@ -145,7 +145,15 @@ impl Restore {
                     .extract_if(.., is_later)
                     .filter(|entry| self.seen.covers(&entry.dot)),
             );
+            // The counts that a delete has ended are not shown, and stay.
+            let is_ended = |row: &RowKey| {
+                let others = present.iter().filter(|entry| !rows::is_of_ended_count(row, entry));
+                !exists(&wanted)
+                    && reads_same(&Vec::from_iter(others.cloned()), &wanted)
+                    && rows::has_no_count(row, &present)
+            };
             let is_same = reads_same(&present, &wanted)
+                || row.as_ref().is_some_and(is_ended)
                 || row
                     .as_ref()
                     .is_some_and(|row| reads_same(&present, &pruned(row, &wanted)));
@@ -195,13 +203,15 @@ impl Restore {
     /// Returns the entries that make a plain key or a row read like the backup.
     fn wanted(&self, store: &Store, unit: &Key, present: &[Entry]) -> Vec<Entry> {
         let Some(row) = RowKey::of(unit) else {
-            let siblings = self.backup.store().live_siblings(unit).map(Entry::from);
+            let siblings = self.backup.store().counted_siblings(unit).into_iter();
             return siblings.filter(|entry| !store.is_expired(entry.expires)).collect();
         };
         let mut wanted = rows::live_entries(self.backup.store(), &row);
         rows::fold(&mut wanted);
         rows::take_expired(&row, &mut wanted, store.hidden_until());
+        rows::take_notes(&row, &mut wanted);
         if !row.exists(&wanted) {
+            wanted.retain(|entry| !rows::is_of_ended_count(&row, entry));
             return wanted;
         }
         // Concurrent operators go on from the present subtotals and starts, so these stay.
@@ -327,7 +337,7 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
     }
     let shortfalls = field.shortfalls();
     for whole in wholes.iter().rev() {
-        let amount = rows::Shortfall::of(&shortfalls, whole.entry.hlc, whole.value).deleted_amount - added.amount;
+        let amount = field.offset_of(&shortfalls, whole.entry.hlc, whole.value) - added.amount;
         values.push(match rows::integer_of(whole.value) {
             Some(integer) => counter::encode(i64::try_from(i128::from(integer) + amount).ok()?),
             None => Value::from(&*whole.shown()),
@@ -342,6 +352,7 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
             .whole
             .entries
             .iter()
+            .filter(|entry| !rows::is_delete_marker(entry))
             .map(|entry| entry.key.clone())
             .filter(|other| *other != key),
     );
@@ -356,8 +367,11 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
 }
 
 fn unit_of(store: &Store, key: &Key, row: Option<&RowKey>) -> Vec<Entry> {
-    match row {
-        Some(row) => rows::folded_entries(store, row),
-        None => store.siblings(key).map(Entry::from).collect(),
-    }
+    let Some(row) = row else {
+        let siblings = store.counted_siblings(key).into_iter();
+        return siblings.filter(|entry| !store.is_expired(entry.expires)).collect();
+    };
+    let mut entries = rows::folded_entries(store, row);
+    entries.retain(|entry| !rows::is_note(row, entry));
+    entries
 }

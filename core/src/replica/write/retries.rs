@@ -41,7 +41,7 @@ impl Replica {
         let outcome = Outcome {
             is_irreversible: is_undoable && failures.len() < operations.len(),
             failures,
-            undo_record: None,
+            ..Outcome::default()
         };
         self.outputs
             .extend(command.id.map(|id| Output::Emit(Event::Executed { id, outcome })));

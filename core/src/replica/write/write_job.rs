@@ -8,13 +8,13 @@ use alloc::boxed::Box;
 use super::{
     pending_command::{CommandKind, PendingCommand},
     retries::refusals_of,
-    write_batch::{Plan, PlannedEvent, Planner, Writer},
+    write_batch::{Clearing, Plan, PlannedEvent, Planner, Writer},
 };
 use crate::{
     budget::Budget,
     causality::{Dots, Entry, Key, Tip},
     id::{AuthorId, Dot},
-    limits::{REMOVES_MAX, TXN_EVENTS_MAX},
+    limits::TXN_EVENTS_MAX,
     replica::{BatchId, CausalView, CommandError, CommandId, Event, Origin, Output, Replica, RequestId},
     rows::is_metadata,
     store::Scan,
@@ -44,6 +44,7 @@ pub(in crate::replica) struct WriteJob {
 /// The keys after `after` are yet to be deleted.
 #[derive(Debug)]
 struct Clear {
+    keys: Clearing,
     after: Option<Key>,
     view: Option<CausalView>,
 }
@@ -100,7 +101,11 @@ impl Replica {
             }
             CommandKind::Clear(view) => {
                 job.size = self.store.len();
-                job.clear = Some(Clear { after: None, view });
+                job.clear = Some(Clear {
+                    after: None,
+                    view,
+                    keys: Clearing::default(),
+                });
             }
             CommandKind::Remove(mut dots) => {
                 dots.retain(|dot| self.store.key_of(dot).is_some());
@@ -200,7 +205,7 @@ impl Replica {
 
     /// Plans the deletes of the next keys, mostly one event for each.
     fn plan_clear(&self, job: &mut WriteJob, budget: &mut Budget) {
-        let Some(Clear { after, view }) = job.clear.take() else {
+        let Some(Clear { after, view, mut keys }) = job.clear.take() else {
             return;
         };
         let writer = Writer::new(&self.store, job.author, view.as_ref());
@@ -210,21 +215,16 @@ impl Replica {
         };
         // Also the keys that are hidden here: this clock may be ahead.
         let mut previous = None;
-        let keys = self.store.entries(&scan).map(|entry| entry.key);
+        let all = self.store.entries(&scan).map(|entry| entry.key);
         let mut done = after.as_ref();
-        for key in keys.filter(|key| previous.replace(*key) != Some(*key) && !is_metadata(key)) {
-            let dots = self.store.live_siblings(key).map(|entry| entry.dot);
-            let seen: Dots = dots.filter(|dot| writer.could_see(dot)).collect();
-            // The siblings that do not fit into this transaction begin the next one.
-            let room = (TXN_EVENTS_MAX - job.plan.events.len()) * REMOVES_MAX;
-            job.plan.delete(&seen[..seen.len().min(room)]);
-            if seen.len() <= room {
+        for key in all.filter(|key| previous.replace(*key) != Some(*key) && !is_metadata(key)) {
+            if keys.add(key, &self.store, &writer, &mut job.plan) {
                 done = Some(key);
             }
             budget.spend(1);
             if budget.is_spent() || job.plan.events.len() == TXN_EVENTS_MAX {
                 let after = done.cloned();
-                job.clear = Some(Clear { after, view });
+                job.clear = Some(Clear { after, view, keys });
                 return;
             }
         }

@@ -7,6 +7,7 @@
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test simulation rows` runs one schedule.
 
+mod counts;
 mod device;
 mod oracle;
 mod queries;
@@ -55,6 +56,18 @@ fn concurrent_counts_that_read_alike_are_listed_once() {
 #[test]
 fn a_removal_ends_increments_whose_sum_is_zero() {
     World::run(1_045_606_253, Pruning::Never).unwrap();
+}
+
+#[test]
+fn a_delete_ends_counts_beside_a_head_that_it_has_not_seen() {
+    World::run(787, Pruning::AtOnce).unwrap();
+}
+
+#[test]
+fn a_count_equals_the_increments_that_no_reset_had_seen_in_every_schedule() {
+    for seed in seeds() {
+        counts::run(seed, Pruning::AtOnce).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
 }
 
 #[test]

@@ -99,7 +99,7 @@ impl<'a> Oracle<'a> {
             let shown = values_of(row, field);
             match field {
                 SET | OBJECT => self.check_items(field, &shown)?,
-                COUNTER if self.is_counted_during_a_delete() => {}
+                COUNTER if self.is_counted_during_a_delete() || self.has_twin_inserts() => {}
                 COUNTER => self.check_counts(&shown)?,
                 _ => check_values(field, &self.writes(field), &shown)?,
             }
@@ -182,7 +182,7 @@ impl<'a> Oracle<'a> {
     fn check_counts(&self, shown: &[Cbor]) -> Result<(), String> {
         let since = |call: Option<&Call>| {
             let is_seen =
-                |number| call.is_some_and(|call| matches!(call.kind, Kind::Set(..)) && call.past.contains(number));
+                |number| call.is_some_and(|call| matches!(call.kind, Kind::Set(..)) && call.seen.contains(number));
             let increments = Vec::from_iter(self.increments());
             let later = increments.iter().filter(|(number, _)| !is_seen(number));
             later
@@ -194,7 +194,7 @@ impl<'a> Oracle<'a> {
             *value = (i128::from(value.as_integer().expect("a count")) + since(Some(call)).unwrap_or(0)).into();
         }
         let mut removals = Vec::from_iter(self.live_sets(COUNTER).into_iter().map(Some));
-        let has_ended_some = |call: &Call| self.increments().any(|(number, _)| call.past.contains(&number));
+        let has_ended_some = |call: &Call| self.increments().any(|(number, _)| call.seen.contains(&number));
         removals.retain(|removal| removal.is_some_and(has_ended_some));
         removals.extend(removals.is_empty().then_some(None));
         let is_sum = |removal: &Option<&Call>| shown == Vec::from_iter(since(*removal).map(Cbor::from));
@@ -205,8 +205,18 @@ impl<'a> Oracle<'a> {
         }
     }
 
-    /// Returns whether a delete was concurrent with an increment. If the id is used again, that
-    /// may bring back earlier increments.
+    /// Returns whether an insert has the timestamp of a deleted one, and so passes for its undo.
+    fn has_twin_inserts(&self) -> bool {
+        let is_insert = |call: &&Call| matches!(call.kind, Kind::Insert(_));
+        let mut ended = self
+            .calls
+            .iter()
+            .copied()
+            .filter(|call| is_insert(call) && self.ended.contains(&call.number));
+        ended.any(|ended| self.live().filter(is_insert).any(|live| live.rank.0 == ended.rank.0))
+    }
+
+    /// Returns whether a delete was concurrent with an increment. The model of counts checks that.
     fn is_counted_during_a_delete(&self) -> bool {
         let is_change = |call: &&&Call| matches!(call.kind, Kind::Increment(_));
         self.calls.iter().filter(is_change).any(|change| {

@@ -89,7 +89,12 @@ fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> 
         replica
             .live_dots()
             .filter(|dot| dot.author.member() != replica.member() && !is_subtotal(replica, dot))
-            .filter(|dot| !replica.store().key_of(dot).is_some_and(|key| is_successor(key)))
+            .filter(|dot| {
+                !replica
+                    .store()
+                    .key_of(dot)
+                    .is_some_and(|key| is_successor(key) || key.contains("\0\0a"))
+            })
             .collect()
     };
     let before = foreign(device);

@@ -1,9 +1,10 @@
 //! One schedule: the devices, their random steps, and the record of their calls.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use gossipstore_core::{
     cache::Limits,
+    causality::Entry,
     id::Dot,
     replica::{CommandError, Config, FieldChange, FieldOperation, Input, Operation, RowAction, Seen, Value},
     rows::RowVersion,
@@ -24,9 +25,6 @@ use crate::support::{
 
 pub(super) const IDS: [&str; 3] = ["r", "r2", "s"];
 const STEPS: usize = 70;
-
-/// The longest initial value that stays in the head of a row, in bytes.
-const INITIAL_BYTES_MAX: usize = 256;
 
 pub(super) struct World {
     pub(super) random: Random,
@@ -58,6 +56,7 @@ impl World {
         let devices = (0..size).map(|at| {
             let mut device = Device::new(Config {
                 siblings_max,
+                values_max: siblings_max,
                 values: Limits::new(None, Some(random.pick(&[1, 1 << 20]))).expect("not 0"),
                 ..config(at)
             });
@@ -117,7 +116,9 @@ impl World {
             // A successor may have been concurrent with the delete of its row.
             world.devices[0].sweep()?;
         }
-        match world.devices[0].driver.replica.store().is_empty() {
+        // The subtotals of other devices stay, with the marker that ends them.
+        let mut left = world.devices[0].driver.replica.store().entries(&Default::default());
+        match left.all(|entry| entry.key.contains(&format!("\0{COUNTER}\0"))) {
             true => Ok(checked),
             false => Err("a delete leaves entries".into()),
         }
@@ -345,20 +346,22 @@ impl World {
 
     /// Records an insert. Unless it is a seed, its long values count as updates.
     fn record_insert(&mut self, at: usize, id: &'static str, fields: &Cbor, batch: &Batch) {
-        let rank_of = |suffix: &str| {
-            let entry = batch
-                .entries
-                .iter()
-                .find(|entry| entry.key.ends_with(&format!("\0{suffix}")));
-            entry
-                .map(|entry| (entry.hlc, entry.dot))
-                .expect("the insert has written the key")
+        let row = rows::key(id);
+        let head = batch.entries.iter().find(|entry| entry.key == *row.head());
+        let head = head.expect("the insert has written a head");
+        // The values under the key of a field, the latest first. The others are converted
+        // leftovers.
+        let wholes_of = |field| {
+            let is_whole = |entry: &&Entry| row.field_of(&entry.key) == Some(field) && !is_part_of_a_field(&entry.key);
+            let mut wholes = Vec::from_iter(batch.entries.iter().filter(is_whole));
+            wholes.retain(|entry| entry.value.loaded().is_some_and(|value| **value != UNDEFINED));
+            wholes.sort_by_key(|entry| Reverse(entry.hlc));
+            wholes
         };
         let values = FIELDS
             .into_iter()
             .filter_map(|field| Some((field, item_of(fields, field)?)));
-        let (long, short): (Vec<_>, Vec<_>) =
-            values.partition(|(_, value)| encode(value).len() > INITIAL_BYTES_MAX && !self.is_next_seed());
+        let (own_keys, short): (Vec<_>, Vec<_>) = values.partition(|(field, _)| !wholes_of(*field).is_empty());
         // An insert replaces the removals that a delete has left, and its own device's values.
         let is_replaced = |(by, call): &&(usize, Call)| match &call.kind {
             Kind::Set(_, None) | Kind::SetItem(.., None) => true,
@@ -369,9 +372,35 @@ impl World {
         };
         let earlier = self.visible(at).filter(|(_, call)| call.id == id);
         let replaced = earlier.filter(is_replaced).map(|(_, call)| call.number).collect();
-        self.record(at, id, Kind::Insert(object(short)), rank_of(id), replaced);
-        for (field, value) in long {
-            self.record(at, id, Kind::Set(field, Some(value)), rank_of(field), Calls::new());
+        self.record(at, id, Kind::Insert(object(short)), (head.hlc, head.dot), replaced);
+        for (field, given) in own_keys {
+            let removed = batch
+                .removed
+                .iter()
+                .filter(|entry| row.field_of(&entry.key) == Some(field));
+            let mut seen = Calls::from_iter(removed.filter_map(|entry| self.writers.get(&entry.dot).copied()));
+            let own = self
+                .visible(at)
+                .filter(|(by, call)| *by == at && call.id == id && call.rank.1 != head.dot);
+            let own = own.filter(|(_, call)| !batch.entries.iter().any(|entry| entry.dot == call.rank.1));
+            seen.extend(own.map(|(_, call)| call.number));
+            let increments = self
+                .visible(at)
+                .filter(|(_, call)| matches!(call.kind, Kind::Increment(_)));
+            seen.extend(increments.map(|(_, call)| call.number));
+            for (rank, entry) in wholes_of(field).into_iter().enumerate() {
+                let value = match entry.value.loaded().filter(|_| rank > 0) {
+                    Some(leftover) => rows::decode(leftover),
+                    None => given.clone(),
+                };
+                self.record(
+                    at,
+                    id,
+                    Kind::Set(field, Some(value)),
+                    (entry.hlc, entry.dot),
+                    seen.clone(),
+                );
+            }
         }
     }
 

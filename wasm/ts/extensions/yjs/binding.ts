@@ -80,13 +80,8 @@ export class Binding implements DocumentSubscriber {
   }
 
   onStatus(status: Status): void {
-    this.#log.onStatus(status);
     this.#edits.onStatus(status);
     if (this.#isBehind) void this.refresh();
-  }
-
-  onExported(): void {
-    this.#log.onShared();
   }
 
   end(error: GossipStoreError): void {

@@ -98,13 +98,13 @@ export class EditQueue {
   }
 
   async #write(update: Uint8Array, isWhole: boolean): Promise<void> {
-    const sent = this.#log.add(update, this.#source.status, isWhole);
+    const sent = this.#log.add(update, isWhole);
     try {
       await this.#source.append(update, sent.compaction);
       sent.isDurable = true;
       if (this.#log.sent.has(sent)) this.#events.onUnread();
     } catch (error) {
-      this.#log.discard(sent);
+      this.#log.sent.delete(sent);
       this.#unsaved.unshift(update);
       // Without its deleted content, the document may fit.
       if ((error as GossipStoreError).code === 'TooLarge' && !isWhole) await this.#flush(true);

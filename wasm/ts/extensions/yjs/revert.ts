@@ -3,11 +3,14 @@ import {
   createRelativePositionFromTypeIndex,
   Doc,
   decodeStateVector,
+  encodeSnapshot,
   encodeStateVector,
   type Item,
+  snapshot,
   UndoManager,
 } from 'yjs';
 import { holdsText, readsLike } from './content.js';
+import { clientFor } from './seed.js';
 import { applyAll, load } from './updates.js';
 
 /**
@@ -20,6 +23,7 @@ export function revert(backup: readonly Uint8Array[], later: readonly Uint8Array
   if (readsLike([...backup, ...later], backup)) return undefined;
   const doc = load(backup, new Doc({ gc: false }));
   const state = decodeStateVector(encodeStateVector(doc));
+  const before = encodeSnapshot(snapshot(doc));
   const isNew = (node: unknown) => {
     const id = node instanceof AbstractType && createRelativePositionFromTypeIndex(node, 0).type;
     return Boolean(id && id.clock >= (state.get(id.client) ?? 0));
@@ -33,6 +37,8 @@ export function revert(backup: readonly Uint8Array[], later: readonly Uint8Array
   });
   // Updates of the backup may have waited for later ones.
   applyAll(doc, [...later, ...backup]);
+  // Two devices that restore the same document then make the same edit, which counts once.
+  doc.clientID = clientFor(Uint8Array.from([...before, ...encodeSnapshot(snapshot(doc))]));
   let update: Uint8Array | undefined;
   doc.once('update', (undone) => (update = undone));
   history.undo();

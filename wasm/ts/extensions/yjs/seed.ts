@@ -23,6 +23,10 @@ export function toSeed(update: Uint8Array): Uint8Array {
     clients.set(client, structs);
     return encodeStateAsUpdate(doc);
   };
-  // FNV-1a. Two different contents collide as rarely as two random client ids.
-  return encodeAs(encodeAs(0).reduce((hash, byte) => Math.imul(hash ^ byte, 0x1000193), 0x811c9dc5) >>> 0);
+  return encodeAs(clientFor(encodeAs(0)));
+}
+
+/** Returns the FNV-1a of some bytes. Two contents collide as rarely as two random client ids. */
+export function clientFor(content: Uint8Array): number {
+  return content.reduce((hash, byte) => Math.imul(hash ^ byte, 0x1000193), 0x811c9dc5) >>> 0;
 }

@@ -2,7 +2,6 @@
 import { mergeUpdates } from 'yjs';
 import { areEqualBytes } from '../../data/codec/equal.js';
 import type { Compaction, Updates } from '../../documents/document-format.js';
-import type { Status } from '../../hosts/requests/status.js';
 import { Coverage } from './coverage.js';
 import { compact } from './updates.js';
 
@@ -19,38 +18,19 @@ export interface Sent {
 export class UpdateLog {
   stored: Updates = new Map();
   readonly sent = new Set<Sent>();
-  /** The write of the whole document that no other device has. No delete there can remove it. */
-  #offlineCopy: Sent | undefined;
 
   /** Returns the write for an edit. With `isWhole`, it replaces all stored updates. */
-  add(update: Uint8Array, status: Status, isWhole: boolean): Sent {
-    const needsCopy = isOffline(status) && !this.#offlineCopy;
+  add(update: Uint8Array, isWhole: boolean): Sent {
     // A second compaction would name updates that the first has replaced.
     const mayCompact = ![...this.sent].some(({ compaction }) => compaction);
-    const isDue = mayCompact && (isWhole || needsCopy || this.stored.size + this.sent.size >= UPDATES_MAX);
+    const isDue = mayCompact && (isWhole || this.stored.size + this.sent.size >= UPDATES_MAX);
     const sent = {
       update,
-      compaction: isDue ? this.#compact(update, isWhole || needsCopy) : undefined,
+      compaction: isDue ? this.#compact(update, isWhole) : undefined,
       isDurable: false,
     };
-    if (needsCopy && isDue) this.#offlineCopy = sent;
     this.sent.add(sent);
     return sent;
-  }
-
-  /** Forgets a write that has failed, or whose compaction is not stored. */
-  discard(sent: Sent): void {
-    this.sent.delete(sent);
-    if (this.#offlineCopy === sent) this.#offlineCopy = undefined;
-  }
-
-  onStatus(status: Status): void {
-    if (!isOffline(status) || status.pending === 0) this.onShared();
-  }
-
-  /** Notes that another device may have all writes so far. */
-  onShared(): void {
-    this.#offlineCopy = undefined;
   }
 
   /**
@@ -62,19 +42,12 @@ export class UpdateLog {
     const added = [...stored].flatMap(([id, update]) => (this.stored.has(id) ? [] : [update]));
     const gone = [...this.stored].flatMap(([id, update]) => (stored.has(id) || !Coverage.of(update) ? [] : [update]));
     this.stored = stored;
-    let ownCount = 0;
     for (const sent of this.sent) {
       const bytes = sent.compaction?.[0] ?? sent.update;
-      if (added.some((update) => areEqualBytes(update, bytes))) {
-        ownCount += 1;
-        this.sent.delete(sent);
-      } else if (durable.includes(sent)) {
-        gone.push(sent.update);
-        this.discard(sent);
-      }
+      const isStored = added.some((update) => areEqualBytes(update, bytes));
+      if (!isStored && durable.includes(sent)) gone.push(sent.update);
+      if (isStored || durable.includes(sent)) this.sent.delete(sent);
     }
-    // Invalidate the offline copy: it lacks restored updates, which another device can delete.
-    if (added.length > ownCount) this.#offlineCopy = undefined;
     return gone.length === 0 || gone.every(Coverage.union([...stored.values()])) ? added : undefined;
   }
 
@@ -94,8 +67,4 @@ export class UpdateLog {
     const replaced = [...this.stored].filter(([, stored]) => !(keepsLongest && stored === longest) && isMerged(stored));
     return isMerged(update) ? [merged, replaced.map(([id]) => id)] : undefined;
   }
-}
-
-function isOffline({ network }: Status): boolean {
-  return network === 'offline' || network === 'connecting';
 }

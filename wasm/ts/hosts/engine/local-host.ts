@@ -211,7 +211,9 @@ export class LocalHost implements StoreHost {
     }
   }
 
-  /** Waits for the earlier calls that a request must not overtake. `undefined` if there are none. */
+  /**
+   * Waits for the earlier calls that a request must not overtake. `undefined` if there are none.
+   */
   #before(request: Request): Promise<unknown> | undefined {
     if (kindOf(request) === 'read') return this.engine?.executed();
     return this.#slowReads.size > 0 && mayWrite(request) ? this.#slowReads.before(scopeOf(request)) : undefined;

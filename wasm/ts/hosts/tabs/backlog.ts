@@ -36,7 +36,9 @@ export class Backlog {
     }
   }
 
-  /** Returns the size, the members, the status and the errors, if they are new since the last call. */
+  /**
+   * Returns the size, the members, the status and the errors, if they are new since the last call.
+   */
   takeState(): HostEvent[] {
     const events = [...this.#latest.values()];
     this.#latest.clear();

@@ -38,7 +38,6 @@ export async function exportBackup(internals: Internals, options: ExportOptions 
     await scrubDocuments(internals).catch(internals.reportError);
     return scheduler.callNow({ call: 'export' });
   });
-  internals.documents.onExported();
   return writeBackup(exported, files, checked);
 }
 

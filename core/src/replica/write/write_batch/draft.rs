@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue, Value},
-    id::{AuthorId, Dot},
+    id::{AuthorId, Dot, MemberId},
     limits::DOT_NUMBER_MAX,
     ordered::OrderedMap,
     rows::{self, RowKey},
@@ -63,7 +63,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn has_written(&self, dot: &Dot) -> bool {
+    /// Like [`Self::owns`], for a dot.
+    pub(super) fn has_written(&self, dot: &Dot) -> bool {
         dot.n > DOT_NUMBER_MAX || self.store.own_authors().contains(&dot.author)
     }
 }
@@ -101,10 +102,17 @@ impl Changes {
         });
     }
 
+    /// Puts an entry that names the dots which it removes itself.
+    pub(super) fn put_entry(&mut self, entry: Entry) {
+        self.puts.push(entry);
+    }
+
     /// Puts entries back, given the highest rank first.
     pub(super) fn put_copies(&mut self, entries: &[Entry]) {
         // Backwards, because of entries with one timestamp the later one has the higher rank.
         self.copies.extend(entries.iter().rev().map(|entry| Entry {
+            // The draft takes the author of the original from it.
+            dot: entry.dot,
             expires: entry.expires,
             ..unwritten_entry(entry.key.clone(), entry.value.clone(), entry.hlc)
         }));
@@ -146,6 +154,10 @@ pub(super) struct Draft {
     pub(super) removed: Vec<Entry>,
     /// The other lists have the values of these in their predecessors.
     pub(super) successors: Successors,
+    /// The notes of a row's copies. The other lists lack them.
+    pub(super) notes: Vec<Entry>,
+    /// The members that have written the originals of the new copies, by their timestamps.
+    pub(super) original_authors: Vec<(Hlc, MemberId)>,
     /// Whether the entries are those of a backup, each with its own expiry.
     pub(super) is_restored: bool,
     /// The timestamp of new entries: that of the transaction, unless the row or key has later
@@ -166,11 +178,12 @@ impl Draft {
             }
             entry
         };
-        let mut successors = Successors::default();
+        let (mut successors, mut notes) = (Successors::default(), Vec::new());
         let (hidden, entries): (Vec<_>, Vec<_>) = match RowKey::of(unit) {
             Some(row) => {
                 let mut entries = Vec::from_iter(rows::live_entries(store, &row).into_iter().map(load));
                 successors.stored = rows::fold(&mut entries);
+                notes.extend(entries.extract_if(.., |entry| rows::is_note(&row, entry)));
                 (rows::take_expired(&row, &mut entries, store.hidden_until()), entries)
             }
             None => store
@@ -184,6 +197,7 @@ impl Draft {
             entries,
             hidden,
             successors,
+            notes,
             ..Self::default()
         }
     }
@@ -198,6 +212,9 @@ impl Draft {
     ) {
         self.hlc = later_than(&copies, self.hlc);
         puts.iter_mut().for_each(|put| put.hlc = self.hlc);
+        let originals = copies.iter().filter(|copy| !is_new(copy));
+        let authors = originals.map(|copy| (copy.hlc, rows::author_of(copy, &self.notes)));
+        self.original_authors.extend(authors);
         puts.extend(copies);
         removes.sort_unstable();
         // Most drafts have one entry, and a batch may have 65,536 drafts.

@@ -37,6 +37,9 @@ pub enum FieldOperation {
     Increment(i64),
     /// Sets the properties of a map in an object. `undefined` removes one.
     Assign(Value),
+    /// Like [`Self::Assign`], for a caller that means the whole object. If a concurrent write
+    /// removes that, its other properties stay, too.
+    Merge(Value),
     /// Adds an array of texts and numbers to a set.
     Add(Value),
     /// Removes an array of texts and numbers from a set.
@@ -50,12 +53,21 @@ pub enum Seen {
     Version(RowVersion),
     /// Those of an earlier version, and the present winners, as for a plain put.
     WinnersAnd(RowVersion),
+    /// All increments, and no value of another replica.
+    Increments,
 }
 
 impl Seen {
     pub(super) fn covers(&self, entry: &Entry) -> bool {
-        let (Self::Version(version) | Self::WinnersAnd(version)) = self;
-        version.covers(&entry.dot)
+        matches!(self, Self::Version(version) | Self::WinnersAnd(version) if version.covers(&entry.dot))
+    }
+
+    /// Returns the version, if the caller has seen nothing else.
+    pub(super) fn exact_version(&self) -> Option<&RowVersion> {
+        match self {
+            Self::Version(version) => Some(version),
+            Self::WinnersAnd(_) | Self::Increments => None,
+        }
     }
 
     /// Returns whether the caller replaces whichever value the field shows.

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::{
     CommandError, FieldChange, FieldOperation,
+    counts::SeenCounts,
     draft::{Changes, Writer},
 };
 use crate::{
@@ -44,6 +45,7 @@ impl FieldWriter<'_> {
             }
             FieldOperation::Increment(amount) => self.increment(*amount, changes),
             FieldOperation::Assign(map) => self.set_items(Item::Property, cbor::pairs(map), changes),
+            FieldOperation::Merge(map) => self.merge(map, changes),
             FieldOperation::Add(array) => self.set_items(Item::Element, elements(array, cbor::TRUE), changes),
             FieldOperation::Remove(array) => self.set_items(Item::Element, elements(array, UNDEFINED), changes),
         }
@@ -73,8 +75,8 @@ impl FieldWriter<'_> {
         self.check_removal(value, self.field.heads_problem)?;
         self.replace_items(value, changes);
         // The start and the subtotals stay: concurrent operators go on from them.
-        let total = self.field.total();
-        let stored = match (total, integer_of(value)) {
+        let counts = SeenCounts::of(&self.field, self.change.seen.exact_version(), self.writer);
+        let stored = match (counts.total(), integer_of(value)) {
             (Some(total), Some(integer)) => i64::try_from(i128::from(integer) - total.amount)
                 .ok()
                 .map(counter::encode),
@@ -83,8 +85,9 @@ impl FieldWriter<'_> {
         };
         let stored = stored.ok_or_else(|| self.overflow())?;
         let keys = self.replace_whole(changes);
-        if *stored != *value {
-            self.write_bases(&stored, changes);
+        if integer_of(value).is_some() || value == UNDEFINED {
+            let bases = counts.bases(self.row, &self.change.field, &stored);
+            bases.for_each(|(key, basis)| changes.put(key, &basis));
         }
         put_once(keys, &stored, changes);
         Ok(())
@@ -169,17 +172,6 @@ impl FieldWriter<'_> {
         keys
     }
 
-    /// Records the subtotals beside a value that is stored relative to their total. If a concurrent
-    /// delete removes them, the value still reads as it was written.
-    fn write_bases(&self, stored: &[u8], changes: &mut Changes) {
-        for siblings in self.field.subtotals() {
-            if let Some(basis) = Subtotal::of(siblings).plus(Total::default()) {
-                let key = self.row.basis(&self.change.field, &siblings[0].key, stored);
-                changes.put(key, &basis);
-            }
-        }
-    }
-
     fn increment(&self, amount: i64, changes: &mut Changes) -> Result<(), CommandError> {
         let default = self.change.default.as_deref().unwrap_or(&[0]);
         let values = self.field.values();
@@ -199,11 +191,24 @@ impl FieldWriter<'_> {
             false => self.field.removed_total(),
         };
         let is_removed = self.field.whole_values().is_ok_and(|wholes| wholes.is_empty());
-        if is_removed && (ended != self.field.removed_total() || !self.field.shortfalls().is_empty()) {
+        // The marker of a delete has its bases, and stays right without its subtotals.
+        let has_removal = self
+            .field
+            .whole
+            .entries
+            .iter()
+            .any(|entry| !rows::is_delete_marker(entry));
+        if is_removed && (ended != self.field.removed_total() || has_removal && !self.field.shortfalls().is_empty()) {
             // The increments that the marker has ended were undone or deleted concurrently. It
             // would subtract them from the new ones.
             let keys = self.replace_whole(changes);
-            put_once(keys, &ended.to_marker().ok_or_else(|| self.overflow())?, changes);
+            let marker = ended.to_marker().ok_or_else(|| self.overflow())?;
+            let counts = SeenCounts::of(&self.field, None, self.writer);
+            if counts.total() == Some(ended) {
+                let bases = counts.bases(self.row, &self.change.field, &marker);
+                bases.for_each(|(key, basis)| changes.put(key, &basis));
+            }
+            put_once(keys, &marker, changes);
         }
         self.write_start(
             default,
@@ -219,6 +224,32 @@ impl FieldWriter<'_> {
             amount: amount.into(),
         };
         add_to_subtotal(self.field.entries, key, increment, changes).ok_or_else(|| self.overflow())
+    }
+
+    fn merge(&self, map: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
+        let puts_before = changes.puts().len();
+        self.set_items(Item::Property, cbor::pairs(map), changes)?;
+        let values = self.field.values().unwrap_or_default();
+        let shown = values.first().and_then(|(value, _)| cbor::pairs(value));
+        if let Some((shown, given)) = shown
+            .zip(cbor::pairs(map))
+            .filter(|_| changes.puts().len() > puts_before)
+        {
+            let is_kept = |(name, value): &Pair<'_>| {
+                let found = given.binary_search_by_key(name, |(other, _)| other);
+                found.ok().is_none_or(|at| given[at].1 == *value)
+            };
+            let rest = rows::rest_of(shown.iter().copied().filter(is_kept));
+            changes.remove(
+                self.field
+                    .entries_of(Part::Rest)
+                    .filter(|entry| self.writer.could_see(&entry.dot)),
+            );
+            if *rest != *cbor::EMPTY_MAP {
+                changes.put(self.row.rest(&self.change.field), &rest);
+            }
+        }
+        Ok(())
     }
 
     fn set_items(&self, kind: Item, items: Option<Vec<Pair<'_>>>, changes: &mut Changes) -> Result<(), CommandError> {
@@ -355,7 +386,8 @@ impl FieldWriter<'_> {
             None => has_read(entry),
         };
         let mut keys = Vec::new();
-        for entry in &register.entries {
+        // The marker of a delete also ends increments for concurrent values, so it stays.
+        for entry in register.entries.iter().filter(|entry| !rows::is_delete_marker(entry)) {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.

@@ -1,12 +1,17 @@
 //! Writes a plain key in a draft, by the rules of PROTOCOL.md, "Writing" and "Counters".
 
+use alloc::vec::Vec;
+
 use super::{
     CommandError,
-    draft::{Changes, Draft, Writer, is_new},
+    draft::{Changes, Draft, Writer, is_new, unwritten_entry},
 };
 use crate::{
-    causality::{Context, Entry, Key, Kind, Value, counter, is_reserved},
+    causality::{Context, Entry, Key, Kind, Value, counter, is_reserved, subtract_ends},
+    id::Dot,
     limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
+    ordered::{OrderedMap, OrderedSet},
+    time::Hlc,
 };
 
 /// One change to a key.
@@ -20,7 +25,7 @@ pub enum Write {
         value: Value,
         /// The siblings that the writer has read, from [`crate::replica::Replica::siblings`].
         /// Exactly these are superseded. `None` supersedes the value that a plain read shows and
-        /// all earlier writes of this replica.
+        /// all earlier writes of this replica, or all values if this one expires.
         context: Option<Context>,
     },
     /// Removes the value of `key`. Creates no event if the key has no value.
@@ -66,7 +71,13 @@ impl Write {
 pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Result<(), CommandError> {
     let mut changes = Changes::default();
     let siblings = &draft.entries;
-    let live = siblings.iter().chain(&draft.hidden);
+    let expired = draft.hidden.iter().filter(|entry| entry.ended_dot().is_none());
+    let live = siblings.iter().chain(expired.clone());
+    // A subtotal that has arrived since the call holds increments that the caller has read, too.
+    let could_see = |entry: &&Entry| match entry.kind {
+        Kind::Counter => writer.could_see(&entry.first_subtotal()),
+        Kind::Value => writer.could_see(&entry.dot),
+    };
     match write {
         Write::Put {
             context: Some(read), ..
@@ -77,17 +88,18 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
             // Of two writes of a key in one batch, the later one counts.
             changes.remove(live.filter(|entry| read.contains(&entry.dot) || is_new(entry)));
         }
-        Write::Put { .. } => {
+        // A value that expires is a delayed delete, after which no loser may show.
+        Write::Put { .. } if writer.expires.is_none() => {
             let has_read = writer.has_read(siblings.first());
             changes.remove(siblings.iter().filter(|entry| has_read(entry) || writer.owns(entry)));
             // On a device whose clock is behind, an expired value would be in conflict with this.
-            changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
+            changes.remove(expired.filter(could_see));
         }
-        Write::Delete { .. } => changes.remove(live.filter(|entry| writer.could_see(&entry.dot))),
+        Write::Put { .. } | Write::Delete { .. } => changes.remove(live.filter(could_see)),
         Write::Add { key, .. } if siblings.first().is_some_and(|winner| winner.kind == Kind::Value) => {
             return Err(CommandError::NotACounter { key: key.clone() });
         }
-        Write::Add { key, amount } if !counter::can_add(sum(siblings).unwrap_or(0), *amount) => {
+        Write::Add { key, amount } if !counter::can_add(count(draft).unwrap_or(0), *amount) => {
             return Err(CommandError::CounterOverflow { key: key.clone() });
         }
         Write::Add { key, amount } => add(siblings, key, *amount, writer, &mut changes)?,
@@ -110,19 +122,55 @@ pub(super) fn add(
 ) -> Result<(), CommandError> {
     let is_own = |entry: &&Entry| entry.kind == Kind::Counter && (is_new(entry) || entry.dot.author == writer.author);
     let own = siblings.iter().filter(is_own);
-    let mut subtotals = own.filter_map(|entry| counter::decode(entry.value.loaded()?));
+    let mut subtotals = own.clone().filter_map(|entry| counter::decode(entry.value.loaded()?));
     let overflow = || CommandError::CounterOverflow { key: key.clone() };
     let subtotal = subtotals.try_fold(amount, i64::checked_add).ok_or_else(overflow)?;
-    changes.remove(siblings.iter().filter(is_own));
-    changes.put_as(key.clone(), counter::encode(subtotal).into(), Kind::Counter, None);
+    // It names the first subtotal, too. That tells it from one which begins again after a delete.
+    let removes = siblings.iter().find(is_own).map(|last| match last.first_subtotal() {
+        _ if is_new(last) => last.removes.clone(),
+        first => [last.dot]
+            .into_iter()
+            .chain((first != last.dot).then_some(first))
+            .collect(),
+    });
+    changes.remove(own);
+    changes.put_entry(Entry {
+        kind: Kind::Counter,
+        removes: removes.unwrap_or_default(),
+        ..unwritten_entry(key.clone(), counter::encode(subtotal).into(), Hlc::default())
+    });
     Ok(())
 }
 
-/// Returns the sum of the counters among some siblings, if there are any.
-pub(super) fn sum(siblings: &[Entry]) -> Option<i64> {
-    let mut sum = None;
-    for entry in siblings.iter().filter(|entry| entry.kind == Kind::Counter) {
-        sum.get_or_insert_with(counter::Sum::default).add_stored(&entry.value);
+/// Returns the count in the draft of a plain key, if it has subtotals.
+pub(super) fn count(draft: &Draft) -> Option<i64> {
+    match draft.hidden.is_empty() {
+        true => counter::sum(&draft.entries),
+        false => counter::sum(&subtract_ends(draft.entries.iter().chain(&draft.hidden))),
     }
-    sum.map(counter::Sum::get)
+}
+
+/// Ends the removed subtotals of other replicas, and drops the ends that nothing depends on.
+pub(super) fn finish(draft: &mut Draft, writer: &Writer<'_>) {
+    let is_foreign = |entry: &&Entry| entry.kind == Kind::Counter && !writer.owns(entry);
+    let removed = Vec::from_iter(draft.removed.iter().filter(is_foreign));
+    if removed.is_empty() && (draft.hidden.is_empty() || draft.added().next().is_none()) {
+        return;
+    }
+    let mut changes = Changes::default();
+    removed.iter().for_each(|subtotal| changes.put_entry(subtotal.to_end()));
+    let ended = OrderedSet::from_iter(removed.iter().map(|entry| entry.dot.author));
+    let counters = draft.entries.iter().filter(|entry| entry.kind == Kind::Counter);
+    let firsts = OrderedMap::from_iter(counters.map(Entry::first_subtotal).map(|first| (first.author, first.n)));
+    let is_needless = |dot: Dot| match firsts.get(&dot.author) {
+        Some(first) => *first > dot.n,
+        None => ended.contains(&dot.author) || writer.has_written(&dot),
+    };
+    changes.remove(
+        draft
+            .hidden
+            .iter()
+            .filter(|end| end.ended_dot().is_some_and(is_needless) && writer.could_see(&end.dot)),
+    );
+    draft.apply(changes);
 }

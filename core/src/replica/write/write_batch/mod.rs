@@ -6,15 +6,20 @@
 //! the unit that an undo reverses.
 
 mod causal_view;
+mod clear;
+mod copies;
+mod counts;
 mod draft;
 mod field_change;
 mod field_write;
+mod key_undo;
 mod key_write;
 mod needed_values;
 mod plan;
 mod planner;
 mod pruning;
 mod rewrite;
+mod row_delete;
 mod row_write;
 mod undo;
 mod undo_record;
@@ -23,6 +28,7 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 pub use causal_view::CausalView;
+pub(super) use clear::Clearing;
 pub(super) use draft::{Writer, later_than, unwritten_entry};
 pub use field_change::{FieldChange, FieldOperation, Seen};
 pub use key_write::Write;
@@ -54,7 +60,7 @@ pub struct WriteBatch {
     /// Whether an operation that fails makes the whole command fail. If not, it is left out and
     /// listed in the [`Outcome`].
     pub is_atomic: bool,
-    /// Whether the [`Outcome`] has an undo record. It covers the rows, and no plain keys.
+    /// Whether the [`Outcome`] has an undo record.
     pub is_undoable: bool,
     /// Whether the membership log allows pruning. If not, the batch writes rows of version 2.
     pub may_prune: bool,
@@ -86,7 +92,7 @@ pub enum Operation {
     Key(Write),
     /// Writes a row.
     Row(RowKey, RowAction),
-    /// Reverses the changes of rows by earlier batches of this replica, given their undo records
+    /// Reverses the changes by earlier batches of this replica, given their undo records
     /// from the oldest to the latest. It removes no entry of another replica. Its own undo record
     /// is the redo.
     Undo(Vec<Value>),
@@ -107,11 +113,26 @@ pub enum Operation {
 pub struct Outcome {
     /// The operations that were left out, by their indexes.
     pub failures: Vec<(usize, CommandError)>,
-    /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed a row.
+    /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed anything.
     pub undo_record: Option<Value>,
     /// Whether the batch is undoable, but its record is missing: it would exceed
     /// [`crate::limits::UNDO_BYTES_MAX`], or the batch is a retry that was executed before.
     pub is_irreversible: bool,
+    /// The changes that an [`Operation::Undo`] has not reversed.
+    pub kept: Vec<Kept>,
+}
+
+/// A change that stays after an undo.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Kept {
+    /// That of a plain key, which was written since.
+    Key(Key),
+    /// That of a field, which was written since.
+    Field(RowKey, Key),
+    /// The insert of a row, which was changed since.
+    ChangedRow(RowKey),
+    /// All of a row, which was deleted or inserted since.
+    DeletedRow(RowKey),
 }
 
 impl Operation {

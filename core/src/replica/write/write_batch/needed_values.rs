@@ -54,22 +54,27 @@ impl Needed {
             Operation::Row(row, RowAction::Update(changes) | RowAction::Upsert(changes)) => {
                 self.add_update(row, changes, &rows::entries_of(store, row));
             }
-            // An insert removes only the rare leftovers of a deleted row. While all values are in
+            // An insert reads only the rare leftovers of a deleted row. While all values are in
             // memory, an import is spared the search for them.
             Operation::Row(_, RowAction::Insert(_)) if store.is_fully_loaded() => {}
-            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) if is_undoable => {
+            Operation::Row(row, RowAction::Insert(_)) => {
                 let entries = rows::entries_of(store, row);
-                let is_insert = matches!(operation, Operation::Row(_, RowAction::Insert(_)));
-                if !(is_insert && row.exists(&entries)) {
-                    self.for_undo
+                if !row.exists(&entries) {
+                    self.for_planning
                         .extend(entries.into_iter().map(|entry| (entry.dot, entry)));
                 }
             }
+            Operation::Row(row, RowAction::Delete(_) | RowAction::Append(_)) if is_undoable => {
+                let entries = rows::entries_of(store, row).into_iter();
+                self.for_undo.extend(entries.map(|entry| (entry.dot, entry)));
+            }
+            Operation::Key(write) if is_undoable => self.add_key(write.key(), store),
             Operation::Undo(records) => {
-                let rows = records
-                    .iter()
-                    .flat_map(|record| undo_record::decode(record).unwrap_or_default());
-                for (row, differences) in rows {
+                let records = Vec::from_iter(records.iter().filter_map(|record| undo_record::decode(record).ok()));
+                for key in records.iter().flat_map(|record| record.keys.keys()) {
+                    self.add_key(key, store);
+                }
+                for (row, differences) in records.into_iter().flat_map(|record| record.rows) {
                     for entry in rows::entries_of(store, &row) {
                         let difference = differences.get(&*row.register_of(&entry.key));
                         // A scrub gives an added update another key.
@@ -100,6 +105,11 @@ impl Needed {
             }
             _ => {}
         }
+    }
+
+    fn add_key(&mut self, key: &str, store: &Store) {
+        self.for_undo
+            .extend(store.siblings(key).map(|entry| (entry.dot, entry.into())));
     }
 
     fn add_update(&mut self, row: &RowKey, changes: &[FieldChange], entries: &[Entry]) {

@@ -8,9 +8,10 @@ use super::{
     pruning::Pruned,
 };
 use crate::{
-    causality::{Dots, Entry, is_reserved},
+    causality::{Dots, Entry, Kind, is_reserved},
     id::Dot,
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
+    ordered::OrderedSet,
     time::Hlc,
 };
 
@@ -25,7 +26,7 @@ pub(in crate::replica) struct Plan {
     pub(in crate::replica) outcome: Outcome,
     /// The removed entries of rows that no event names yet. Few events remove all of them.
     deleted: Vec<Dot>,
-    /// The successors that are written as far as the transaction has room.
+    /// The successors and notes that are written as far as the transaction has room.
     optional: Vec<Entry>,
     /// The timestamp of the transaction, if its entries depend on it.
     pub(in crate::replica) hlc: Option<Hlc>,
@@ -83,15 +84,24 @@ impl Plan {
         let expiries = heads.iter().map(|head| head.expires);
         let row_expires = expiries.reduce(|one, other| Some(one?.max(other?))).flatten();
         let mut removed = draft.removed;
+        let has_own_removes = |entry: &Entry| entry.kind == Kind::Counter || entry.ended_dot().is_some();
+        let naming = draft
+            .entries
+            .iter()
+            .filter(|entry| is_new(entry) && has_own_removes(entry));
+        let named = OrderedSet::from_iter(naming.filter_map(|entry| entry.removes.first()));
+        removed.retain(|entry| !named.contains(&entry.dot));
         removed.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         // Backwards: of two puts under one key, the later dot has the higher rank.
         for mut entry in draft.entries.into_iter().rev().filter(is_new) {
             while let Some(other) = removed.pop_if(|other| other.key > entry.key) {
                 self.deleted.push(other.dot);
             }
-            // Only its own siblings: a receiver may take the key of a put from the first of them.
-            let siblings = core::iter::from_fn(|| removed.pop_if(|other| other.key == entry.key));
-            entry.removes = siblings.take(REMOVES_MAX).map(|sibling| sibling.dot).collect();
+            if !has_own_removes(&entry) {
+                // Only its own siblings: a receiver may take the key of a put from the first one.
+                let siblings = core::iter::from_fn(|| removed.pop_if(|other| other.key == entry.key));
+                entry.removes = siblings.take(REMOVES_MAX).map(|sibling| sibling.dot).collect();
+            }
             entry.expires = entry.expires.or(row_expires.filter(|_| entry.key != draft.unit));
             self.events.push_back(PlannedEvent::Put(entry));
         }

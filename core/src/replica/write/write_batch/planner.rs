@@ -1,24 +1,24 @@
 //! Applies a write batch to drafts, and turns these into a plan. It works in slices, between which
 //! the entries of the store must stay the same.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 
 use hashbrown::HashTable;
 
 use super::{
-    CommandError, Expected, Operation, WriteBatch,
+    CommandError, Expected, Kept, Operation, WriteBatch, copies,
     draft::{Draft, Writer},
-    key_write,
+    key_undo, key_write,
     plan::Plan,
     pruning, rewrite, row_write, undo,
-    undo_record::{self, Recorder},
+    undo_record::{self, Record, Recorder},
 };
 use crate::{
     budget::Budget,
-    causality::{Key, Value},
+    causality::{Key, Value, is_reserved},
     id::{AuthorId, Dot},
     limits::{EXPIRY_MAX, TXN_EVENTS_MAX},
-    ordered::OrderedMap,
+    ordered::{OrderedMap, OrderedSet},
     rows::{self, RowKey, RowVersion},
     store::Store,
     time::{Hlc, Timestamp},
@@ -48,6 +48,8 @@ struct Drafts {
     ttl_start: Timestamp,
     /// The timestamp of the transaction.
     hlc: Hlc,
+    /// See [`Outcome::kept`](super::Outcome::kept).
+    kept: OrderedSet<Kept>,
 }
 
 impl Planner {
@@ -80,6 +82,7 @@ impl Planner {
                 values: core::mem::take(&mut batch.values),
                 ttl_start,
                 hlc,
+                kept: OrderedSet::new(),
             },
             plan: Plan::new(count, hlc),
             applied: 0,
@@ -110,9 +113,16 @@ impl Planner {
                 }
                 self.applied += 1;
             } else if let Some(mut draft) = self.drafts.list.pop_front() {
-                let pruned = pruning::finish(&mut draft, writer.may_prune, self.plan.prunes_in_passing());
+                let mut pruned = pruning::finish(&mut draft, writer.may_prune, self.plan.prunes_in_passing());
                 if self.batch.is_undoable {
                     self.undo_record.add(&draft, &pruned.dead, store);
+                }
+                if !is_reserved(&draft.unit) {
+                    key_write::finish(&mut draft, &writer);
+                } else if !(draft.notes.is_empty() && draft.original_authors.is_empty())
+                    && let Some(row) = RowKey::of(&draft.unit)
+                {
+                    pruned.optional.extend(copies::finish(&mut draft, &row, &writer));
                 }
                 self.plan.add(draft, pruned);
             } else {
@@ -125,6 +135,7 @@ impl Planner {
     fn finish(&mut self) -> Result<Plan, CommandError> {
         let mut plan = core::mem::take(&mut self.plan);
         plan.flush();
+        plan.outcome.kept = Vec::from_iter(core::mem::take(&mut self.drafts.kept));
         core::mem::take(&mut self.undo_record).finish(&mut plan.outcome);
         match plan.events.len() {
             events if events > TXN_EVENTS_MAX => Err(CommandError::TransactionTooLarge { events }),
@@ -156,8 +167,14 @@ impl Drafts {
             }
             Operation::Undo(records) => {
                 for record in records.iter().rev() {
-                    for (row, differences) in undo_record::decode(record)? {
-                        undo::apply(self.get(row.head(), store), &row, &differences, &writer)?;
+                    let Record { rows, keys } = undo_record::decode(record)?;
+                    for (row, differences) in rows {
+                        let kept = undo::apply(self.get(row.head(), store), &row, &differences, &writer)?;
+                        self.kept.extend(kept);
+                    }
+                    for (key, difference) in keys {
+                        let kept = key_undo::apply(self.get(&key, store), &difference, &writer)?;
+                        self.kept.extend(kept);
                     }
                 }
                 Ok(())
@@ -182,7 +199,7 @@ impl Drafts {
 fn version_of(store: &Store, row: &RowKey) -> RowVersion {
     let entries = rows::folded_entries(store, row);
     match row.exists(&entries) {
-        true => RowVersion::of(&entries),
+        true => RowVersion::of(row, &entries),
         false => RowVersion::default(),
     }
 }

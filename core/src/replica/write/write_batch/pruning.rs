@@ -126,6 +126,7 @@ pub(super) fn finish(draft: &mut Draft, may_prune: bool, in_passing: bool) -> Pr
     let Some(row) = RowKey::of(&draft.unit) else {
         return pruned;
     };
+    renew_rests(draft, &row);
     let mut written = Vec::from_iter(draft.added().filter_map(|entry| row.field_of(&entry.key)));
     written.sort_unstable();
     let is_wanted = |name: &str| is_swept || draft.is_restored || written.binary_search(&name).is_ok();
@@ -165,6 +166,23 @@ pub(super) fn finish(draft: &mut Draft, may_prune: bool, in_passing: bool) -> Pr
             .extend(stored.iter().filter(is_orphan).map(|entry| entry.dot));
     }
     pruned
+}
+
+/// Takes the replaced values out of the rests. Readers of version 2 ignore those anyway.
+fn renew_rests(draft: &mut Draft, row: &RowKey) {
+    for (rest, wanted) in rows::stale_rests(row, &draft.entries) {
+        let mut changes = Changes::default();
+        changes.remove([&rest]);
+        changes.put_copies(
+            wanted
+                .map(|value| Entry {
+                    value: value.into(),
+                    ..rest
+                })
+                .as_slice(),
+        );
+        draft.apply(changes);
+    }
 }
 
 /// Returns the entry that takes over the present value of another one, with its time and its

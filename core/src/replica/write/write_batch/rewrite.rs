@@ -5,11 +5,10 @@ use alloc::vec::Vec;
 use super::{
     CommandError,
     draft::{Changes, Draft, Writer},
-    key_write::{self, sum},
-    pruning,
+    key_write, pruning, row_delete,
 };
 use crate::{
-    causality::{Entry, Key, Kind, VersionVector, is_reserved},
+    causality::{Entry, Key, Kind, VersionVector, counter::sum, is_reserved, subtract_ends},
     rows::{self, Part, Place, RowKey, siblings_in},
 };
 
@@ -54,6 +53,17 @@ pub(super) fn apply(
     if wanted.is_empty() && !draft.entries.iter().all(is_seen) {
         return Ok(());
     }
+    // The subtotals stay, as they do in a row that the backup has.
+    if let Some(row) = row.as_ref().filter(|row| !is_part && !row.exists(wanted)) {
+        if draft.entries.iter().all(is_seen) {
+            row_delete::delete(draft, row, None, writer);
+            let mut copies = Changes::default();
+            copies.put_copies(wanted);
+            draft.is_restored = true;
+            draft.apply(copies);
+        }
+        return Ok(());
+    }
     let mut changes = Changes::default();
     if row.is_some() && !wanted.is_empty() {
         // The head has its old time, and would bring back the entries that have expired since.
@@ -74,14 +84,18 @@ pub(super) fn apply(
     }
     for key in keys {
         let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));
-        if !present.iter().all(is_seen) || reads_same(present, wanted) {
+        let counted = row.is_none().then(|| {
+            let ends = draft.hidden.iter().filter(|entry| entry.ended_dot().is_some());
+            subtract_ends(present.iter().chain(ends))
+        });
+        if !present.iter().all(is_seen) || reads_same(counted.as_deref().unwrap_or(present), wanted) {
             continue;
         }
         if row.is_some() {
             changes.remove(present);
             changes.put_copies(wanted);
         } else {
-            rewrite_plain_key(key, present, wanted, writer, &mut changes)?;
+            rewrite_plain_key(draft, wanted, writer, &mut changes)?;
         }
     }
     draft.is_restored = true;
@@ -97,13 +111,13 @@ pub(in crate::replica) fn is_later_update(row: &RowKey, key: &str, wanted: &[Ent
 
 /// Writes the values anew, because they have to win over the subtotals that stay beside them.
 fn rewrite_plain_key(
-    key: &Key,
-    present: &[Entry],
+    draft: &Draft,
     wanted: &[Entry],
     writer: &Writer<'_>,
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
-    let (present_sum, wanted_sum) = (sum(present), sum(wanted));
+    let (key, present) = (&draft.unit, &draft.entries);
+    let (present_sum, wanted_sum) = (key_write::count(draft), sum(wanted));
     // The author of a subtotal goes on counting from it, so a counter gets the difference.
     changes.remove(
         present

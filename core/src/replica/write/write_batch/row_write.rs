@@ -1,14 +1,15 @@
 //! Writes a row in a draft (PROTOCOL.md, "Writing a row").
 
-use alloc::{borrow::Cow, boxed::Box, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    CommandError, FieldChange, FieldOperation,
+    CommandError, FieldChange, FieldOperation, Seen,
     draft::{Changes, Draft, Writer},
     field_write::{FieldWriter, check_value, has_files, item_key},
+    row_delete,
 };
 use crate::{
-    causality::{Entry, Key, Kind, Value, counter},
+    causality::{Entry, Key, Kind, Value},
     files::Reference,
     limits::KEY_BYTES_MAX,
     rows::{
@@ -114,13 +115,7 @@ pub(super) fn apply(
             Ok(())
         }
         RowAction::Delete(version) => {
-            let is_seen = |entry: &&Entry| match version {
-                Some(version) => version.covers(&entry.dot) || writer.owns(entry),
-                None => writer.could_see(&entry.dot),
-            };
-            let mut changes = Changes::default();
-            changes.remove(draft.entries.iter().chain(&draft.hidden).filter(is_seen));
-            draft.apply(changes);
+            row_delete::delete(draft, row, version.as_ref(), writer);
             Ok(())
         }
     }
@@ -133,35 +128,40 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
     let values = cbor::pairs(&new.fields).ok_or(CommandError::Malformed)?;
     // Updates that were concurrent with a delete apply again, but no removal hides a new value.
     // Like any write, an insert replaces the earlier values of its own replica.
-    let is_given = |field| {
+    let is_given = |field: &str| {
         values
             .binary_search_by_key(&&cbor::encode_text(field)[..], |(name, _)| name)
             .is_ok()
     };
-    changes.remove(draft.entries.iter().filter(|entry| match row.place(&entry.key) {
+    let is_replaced = |entry: &Entry| match row.place(&entry.key) {
         Place::Field(field, part) if part == Part::Whole || part.is_of_items() => match rows::is_marker(entry) {
             // Without its marker, a counted field would show the increments that were ended.
             true if Total::of_marker(&entry.value).is_some() && !is_given(field) => false,
+            true if rows::is_delete_marker(entry) => false,
             true => writer.could_see(&entry.dot),
             false => !new.if_missing && writer.owns(entry) && is_given(field),
         },
         _ => false,
-    }));
+    };
+    changes.remove(draft.entries.iter().filter(|entry| is_replaced(entry)));
     let leftovers = Fields::new(row, &draft.entries);
-    let mut initial = Vec::<(&[u8], Cow<'_, [u8]>)>::new();
+    let mut initial = Vec::new();
+    let mut contested = Vec::new();
     for &(name, value) in values.iter().filter(|(_, value)| *value != UNDEFINED) {
         let field = cbor::text(name).ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
         check_value(row, field, value)?;
-        if has_files(value) {
-            initial.push((name, cbor::EMPTY_MAP.into()));
+        if overrides(&leftovers.get(field), value, is_replaced) {
+            contested.push((field, value));
+        } else if has_files(value) {
+            initial.push((name, cbor::EMPTY_MAP));
             for (name, property) in cbor::pairs(value).unwrap_or_default() {
                 changes.put(item_key(row, field, Item::Property, name)?, property);
             }
         } else if value.len() > INITIAL_BYTES_MAX && !new.if_missing || Reference::parse(value).is_some() {
             changes.put(row.field(field), value);
         } else {
-            initial.push((name, without_ended_increments(value, &leftovers.get(field))));
+            initial.push((name, value));
         }
     }
     for (field, update) in &new.updates {
@@ -171,22 +171,68 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
         true => rows::SEED_TAG,
         false => &[],
     };
-    let initial = Vec::from_iter(initial.iter().map(|(name, value)| (*name, &**value)));
     let head = Value::from([tag, &cbor::encode_map(&initial)].concat());
     changes.put_as(row.head().clone(), head.into(), Kind::Value, writer.expires);
-    commit(draft, changes)
+    if contested.is_empty() {
+        return commit(draft, changes);
+    }
+    let mut inserted = draft.clone();
+    commit(&mut inserted, changes)?;
+    for (field, value) in contested {
+        set_beside_leftovers(&mut inserted, row, field, value, writer)?;
+    }
+    *draft = inserted;
+    Ok(())
 }
 
-/// Returns the initial value to store beside the subtotals that a delete has left behind. Those
-/// that a write of the field has ended must not be added to it.
-fn without_ended_increments<'a>(value: &'a [u8], leftover: &Field<'_>) -> Cow<'a, [u8]> {
-    let offset = || {
-        let total = leftover.total()?;
-        let has_value = leftover.whole.entries.iter().any(|entry| !rows::is_marker(entry));
-        let ended = if has_value { total } else { leftover.removed_total() };
-        i64::try_from(i128::from(rows::integer_of(value)?) - ended.amount).ok()
+/// Returns whether the entries that a delete has left in a field would change an initial value.
+fn overrides(leftover: &Field<'_>, value: &[u8], is_replaced: impl Fn(&Entry) -> bool) -> bool {
+    leftover.entries.iter().any(|entry| match leftover.part(entry) {
+        Part::Subtotal => rows::integer_of(value).is_some(),
+        part => (part == Part::Whole || part.is_of_items()) && !is_replaced(entry) && !rows::is_delete_marker(entry),
+    })
+}
+
+/// Writes a field of a new row as an update would, but keeps its leftovers as a conflict.
+fn set_beside_leftovers(
+    draft: &mut Draft,
+    row: &RowKey,
+    name: &str,
+    value: &[u8],
+    writer: &Writer<'_>,
+) -> Result<(), CommandError> {
+    let field = Fields::new(row, &draft.entries).get(name);
+    let mut changes = Changes::default();
+    // Items would apply to the new value, so they become a part of the value that they have now.
+    let is_item = |entry: &&Entry| field.part(entry).is_of_items() && writer.could_see(&entry.dot);
+    if field.parts().iter().any(|entry| is_item(&entry)) {
+        let values = field
+            .values()
+            .map_err(|_| CommandError::FieldValueLost { field: name.into() })?;
+        for (merged, entry) in values.iter().filter(|(merged, _)| Item::of(merged).is_some()) {
+            changes.remove((field.part(entry) == Part::Whole).then_some(*entry));
+            changes.put_copies(&[Entry {
+                key: row.field(name),
+                value: Value::from(&**merged).into(),
+                ..Entry::clone(entry)
+            }]);
+        }
+        changes.remove(field.parts().iter().filter(is_item));
+    }
+    let change = |operation| FieldChange {
+        field: name.into(),
+        operation,
+        default: None,
+        seen: Seen::Increments,
     };
-    offset().map_or(value.into(), |integer| counter::encode(integer).to_vec().into())
+    // The copies are new entries of this replica, which a later update would replace.
+    let whole = if has_files(value) { cbor::EMPTY_MAP } else { value };
+    update(draft, row, &[change(FieldOperation::Confirm(whole.into()))], writer)?;
+    draft.apply(changes);
+    match has_files(value) {
+        true => update(draft, row, &[change(FieldOperation::Assign(value.into()))], writer),
+        false => Ok(()),
+    }
 }
 
 fn update(draft: &mut Draft, row: &RowKey, all: &[FieldChange], writer: &Writer<'_>) -> Result<(), CommandError> {
@@ -233,7 +279,7 @@ fn scrub(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), Com
         return Err(CommandError::RowTooLarge { bytes: merged.len() });
     }
     let copy = Entry {
-        key: rows::update_key(row, &edit.field, merged),
+        key: rows::scrub_key(row, &edit.field, merged),
         value: merged.clone().into(),
         ..latest.clone()
     };

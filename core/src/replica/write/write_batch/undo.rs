@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    CommandError,
+    CommandError, Kept,
     draft::{Changes, Draft, Writer, is_new},
     field_write::add_to_subtotal,
     pruning,
@@ -15,12 +15,13 @@ use crate::{
     time::Hlc,
 };
 
+/// Returns the changes that stay.
 pub(super) fn apply(
     draft: &mut Draft,
     row: &RowKey,
     differences: &Differences,
     writer: &Writer<'_>,
-) -> Result<(), CommandError> {
+) -> Result<Vec<Kept>, CommandError> {
     let mut undo = Undo {
         draft,
         row,
@@ -28,10 +29,14 @@ pub(super) fn apply(
         writer,
         changes: Changes::default(),
         reset_fields: Vec::new(),
+        kept: Vec::new(),
     };
     undo.row()?;
     let Undo {
-        changes, reset_fields, ..
+        changes,
+        reset_fields,
+        kept,
+        ..
     } = undo;
     let is_changed = !changes.removes().is_empty();
     draft.apply(changes);
@@ -45,7 +50,7 @@ pub(super) fn apply(
     }
     // If a sweep did that later, the redo would take the marker for a change.
     pruning::hash_markers(draft, row, |entry| writer.may_prune && is_new(entry));
-    Ok(())
+    Ok(kept)
 }
 
 struct Undo<'a, 'r> {
@@ -56,6 +61,7 @@ struct Undo<'a, 'r> {
     changes: Changes,
     /// The fields that get an earlier whole value back.
     reset_fields: Vec<&'r str>,
+    kept: Vec<Kept>,
 }
 
 impl Undo<'_, '_> {
@@ -66,7 +72,9 @@ impl Undo<'_, '_> {
             // Updates that an earlier delete has left behind are older than the head. They stay.
             let is_leftover = |entry: &Entry| {
                 let is_older = entry.key != *self.row.head() && entry.hlc < head.added[0].hlc;
-                (is_older || self.is_kept_subtotal(entry)) && !self.was_added(entry)
+                let is_end =
+                    rows::is_delete_marker(entry) || matches!(self.row.place(&entry.key), Place::Field(_, Part::Basis));
+                (is_older || is_end || self.is_kept_subtotal(entry)) && !self.was_added(entry)
             };
             let inserted = Vec::from_iter(self.draft.entries.iter().filter(|entry| !is_leftover(entry)).cloned());
             if self.is_as_inserted(&inserted) {
@@ -75,10 +83,25 @@ impl Undo<'_, '_> {
             }
             // An upsert would have been an update, had it known of a concurrent insert.
             let is_update = is_upsert(head) && self.draft.siblings(self.row.head()).len() > 1;
-            return if is_update { self.fields() } else { Ok(()) };
+            if is_update {
+                return self.fields();
+            }
+            let is_there = self
+                .draft
+                .siblings(self.row.head())
+                .iter()
+                .any(|entry| self.was_added(entry));
+            let kept = if is_there { Kept::ChangedRow } else { Kept::DeletedRow };
+            self.kept.push(kept(self.row.clone()));
+            return Ok(());
         }
-        if self.was_set_since(self.row.head()) {
+        let heads = self.draft.siblings(self.row.head());
+        let was_removed = |entry: &Entry| head.removed.iter().any(|removed| entry.is_copy_of(removed));
+        if !heads.is_empty() && heads.iter().all(was_removed) {
+            self.complete_other_undo()
+        } else if self.was_set_since(self.row.head()) {
             // The row was deleted or inserted again, and is no longer the one that was changed.
+            self.kept.push(Kept::DeletedRow(self.row.clone()));
             Ok(())
         } else if head.removed.is_empty() && head.latest.is_some() {
             self.fields()
@@ -88,11 +111,35 @@ impl Undo<'_, '_> {
             self.changes
                 .remove(hidden.filter(|entry| self.writer.could_see(&entry.dot)));
             // The undo of an insert has put back the markers which that had removed.
-            let is_added = |entry: &&Entry| self.writer.owns(entry) && self.was_added(entry);
-            let added = Vec::from_iter(self.draft.entries.iter().filter(is_added));
-            self.changes.remove(added);
+            self.remove_added();
             self.put_all_back()
         }
+    }
+
+    fn remove_added(&mut self) {
+        let is_added = |entry: &&Entry| self.writer.owns(entry) && self.was_added(entry);
+        let added = Vec::from_iter(self.draft.entries.iter().filter(is_added));
+        self.changes.remove(added);
+    }
+
+    /// Reverses a delete after another replica has undone its own. That one has put back only the
+    /// entries that it had seen.
+    fn complete_other_undo(&mut self) -> Result<(), CommandError> {
+        self.remove_added();
+        for (key, difference) in self.differences {
+            let mut present = Register::find(self.row, &self.draft.entries, key).entries;
+            present.retain(|entry| !rows::is_delete_marker(entry));
+            let is_lacking = match self.row.place(key) {
+                Place::Field(_, Part::Subtotal) => {
+                    Subtotal::of(self.draft.siblings(key)) < Subtotal::of(&difference.removed)
+                }
+                _ => present.is_empty(),
+            };
+            if is_lacking {
+                self.put_back(difference)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether an entry is a subtotal with the total that it had before the batch. An
@@ -152,7 +199,9 @@ impl Undo<'_, '_> {
                 Part::Subtotal => {
                     let has_ended = is_field_set || self.draft.siblings(key).is_empty();
                     let opposite = Subtotal::of(&difference.removed).total - Subtotal::of(&difference.added).total;
-                    if !has_ended && opposite != Total::default() {
+                    if has_ended && opposite != Total::default() {
+                        self.keep(key);
+                    } else if opposite != Total::default() {
                         let added = add_to_subtotal(&self.draft.entries, key.clone(), opposite, &mut self.changes);
                         added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
                     }
@@ -184,6 +233,10 @@ impl Undo<'_, '_> {
         };
         let is_unchanged = added.is_empty() && difference.removed.is_empty();
         self.changes.remove(added);
+        let is_value = |entry: &Entry| !rows::is_of_pin(entry);
+        if (is_replaced || !puts_back) && difference.added.iter().chain(&difference.removed).any(is_value) {
+            self.keep(key);
+        }
         if is_replaced || is_unchanged {
             return Ok(false);
         }
@@ -191,6 +244,15 @@ impl Undo<'_, '_> {
             self.put_back(difference)?;
         }
         Ok(true)
+    }
+
+    /// Reports the field of a register that is left as it is.
+    fn keep(&mut self, key: &str) {
+        if let Place::Field(name, part) = self.row.place(key)
+            && !matches!(part, Part::Start | Part::Basis | Part::Rest)
+        {
+            self.kept.push(Kept::Field(self.row.clone(), name.into()));
+        }
     }
 
     /// Reverses a delete. Subtotals come back as copies, so that they count once.
@@ -202,7 +264,11 @@ impl Undo<'_, '_> {
     fn put_back(&mut self, difference: &Difference) -> Result<(), CommandError> {
         let mut removed = difference.removed.clone();
         let superseded_before = removed.first().and_then(|entry| self.superseded_before(&entry.key));
-        removed.retain(|entry| Some(entry.hlc) >= superseded_before);
+        for entry in Vec::from_iter(removed.extract_if(.., |entry| Some(entry.hlc) < superseded_before)) {
+            if !rows::is_inert(&entry) {
+                self.keep(&entry.key);
+            }
+        }
         for entry in &removed {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
         }
@@ -219,7 +285,10 @@ impl Undo<'_, '_> {
             let replacing = entries.into_iter().filter(|entry| {
                 let is_undone = self.writer.owns(entry) && self.was_added(entry);
                 let replaces = counts_values || rows::is_marker(entry) && !rows::is_of_pin(entry);
-                replaces && !is_undone && !was_there(self.differences, register, entry)
+                replaces
+                    && !rows::is_delete_marker(entry)
+                    && !is_undone
+                    && !was_there(self.differences, register, entry)
             });
             replacing.map(|entry| entry.hlc).max()
         };

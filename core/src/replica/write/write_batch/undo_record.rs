@@ -1,24 +1,28 @@
-//! Undo records: the entries of rows that a write batch has removed and added.
+//! Undo records: the entries that a write batch has removed and added.
 //!
 //! The caller keeps them in memory and hands them back, perhaps to another process. They never
 //! leave the device.
 //!
 //! ```text
-//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], length, value or hash
-//! flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
+//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], [member], length, value
+//! or hash flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
 //!          4 an expiry follows, 8 the value follows instead of its hash;
-//!          16 the value has only the embedded values that the batch has replaced
+//!          16 the value has only the embedded values that the batch has replaced;
+//!          32 the value is the count of a plain key, before or after the batch
 //! ```
+//!
+//! A removed entry has the member that has written it.
 
 use alloc::{borrow::Cow, vec::Vec};
 
 use super::{
     CommandError, Outcome,
     draft::{Draft, is_new, unwritten_entry},
+    key_write,
 };
 use crate::{
-    causality::{Entry, Key, StoredValue},
-    id::ContentHash,
+    causality::{Entry, Key, Kind, StoredValue, counter, is_reserved},
+    id::{AuthorId, ContentHash, Dot, MemberId},
     limits::{EXPIRY_MAX, KEY_BYTES_MAX, UNDO_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::{OrderedMap, OrderedSet},
     rows::{self, Part, Place, Register, RowKey},
@@ -34,6 +38,7 @@ const KEPT: u8 = 3;
 const EXPIRES: u8 = 4;
 const VALUE: u8 = 8;
 const DEAD: u8 = 16;
+const COUNT: u8 = 32;
 
 /// The effect of a batch on one register of a row. The entries have no dots, because an undo
 /// changes those. [`Entry::is_copy_of`] recognises them. Long values are hashes, unless they were
@@ -53,6 +58,14 @@ pub(super) struct Difference {
 /// The differences of a row, by the keys of its registers.
 pub(super) type Differences = OrderedMap<Key, Difference>;
 
+/// A decoded record.
+#[derive(Default)]
+pub(super) struct Record {
+    pub(super) rows: OrderedMap<RowKey, Differences>,
+    /// For a counter, a difference has its counts before and after the batch, and no subtotals.
+    pub(super) keys: OrderedMap<Key, Difference>,
+}
+
 /// Writes the record of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
@@ -62,9 +75,8 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Adds the difference of a draft, if it is that of a row. `dead` has its dead values.
+    /// Adds the difference of a draft. `dead` has its dead values.
     pub(super) fn add(&mut self, draft: &Draft, dead: &[Entry], store: &Store) {
-        let Some(row) = RowKey::of(&draft.unit) else { return };
         // An undo need not put back an expired entry.
         let removed = draft.removed.iter().filter(|entry| !store.is_expired(entry.expires));
         let lengths = removed.clone().chain(dead).map(|entry| entry.value.len());
@@ -72,11 +84,14 @@ impl Recorder {
         if self.value_bytes > UNDO_BYTES_MAX {
             return;
         }
+        let Some(row) = RowKey::of(&draft.unit) else {
+            return self.add_key(draft, store);
+        };
         // An undo asks whether the changed registers, their fields or the row were set since.
         let mut registers = OrderedSet::<Key>::new();
         let changed = removed.map(|entry| (entry, REMOVED));
         for (entry, role) in changed.chain(draft.added().map(|entry| (entry, ADDED))) {
-            self.write(entry, role);
+            self.write_by(entry, role, rows::author_of(entry, &draft.notes));
             registers.extend([row.head().clone(), Key::from(&*row.register_of(&entry.key))]);
             registers.extend(row.field_of(&entry.key).map(|name| row.field(name)));
         }
@@ -102,12 +117,40 @@ impl Recorder {
         }
     }
 
+    fn add_key(&mut self, draft: &Draft, store: &Store) {
+        let removed = draft.removed.iter().filter(|entry| !store.is_expired(entry.expires));
+        if removed.clone().chain(draft.added()).next().is_none() {
+            return;
+        }
+        let present = draft
+            .entries
+            .iter()
+            .map(|entry| (entry, if is_new(entry) { ADDED } else { KEPT }));
+        let all = removed.map(|entry| (entry, REMOVED)).chain(present);
+        for (entry, role) in all.filter(|(entry, _)| entry.kind == Kind::Value) {
+            self.write(entry, role);
+        }
+        let after = key_write::count(draft).map(|count| counter::encode(count).into());
+        for (count, role) in [(store.sum(&draft.unit), REMOVED), (after, ADDED)] {
+            if let Some(count) = count {
+                self.write(
+                    &unwritten_entry(draft.unit.clone(), count, Hlc::default()),
+                    role | COUNT,
+                );
+            }
+        }
+    }
+
     pub(super) fn finish(self, outcome: &mut Outcome) {
         outcome.is_irreversible = self.value_bytes > UNDO_BYTES_MAX;
         outcome.undo_record = (!self.record.is_empty() && !outcome.is_irreversible).then(|| self.record.into());
     }
 
     fn write(&mut self, entry: &Entry, role: u8) {
+        self.write_by(entry, role, entry.dot.author.member());
+    }
+
+    fn write_by(&mut self, entry: &Entry, role: u8, member: MemberId) {
         let value = entry.value.loaded().and_then(|value| match role {
             REMOVED | DEAD => Some(Cow::from(&**value)),
             // Its hash would not tell its origin.
@@ -119,6 +162,9 @@ impl Recorder {
         out.text(&entry.key);
         out.varint(entry.hlc.0);
         entry.expires.iter().for_each(|at| out.varint(at.0));
+        if role == REMOVED {
+            out.put(&member.0);
+        }
         out.varint(value.as_ref().map_or(entry.value.len(), |value| value.len()) as u64);
         match value {
             Some(value) => out.put(&value),
@@ -127,15 +173,19 @@ impl Recorder {
     }
 }
 
-/// Returns the rows of a record with their differences.
-pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, CommandError> {
-    let mut rows = OrderedMap::<RowKey, Differences>::new();
+pub(super) fn decode(record: &[u8]) -> Result<Record, CommandError> {
+    let mut decoded = Record::default();
     let mut reader = Reader::new(record);
     while !reader.is_empty() {
         let (role, entry) = read_entry(&mut reader).map_err(|_| CommandError::Malformed)?;
-        let row = RowKey::of(&entry.key).ok_or(CommandError::Malformed)?;
-        let register = Key::from(&*row.register_of(&entry.key));
-        let difference = rows.entry(row).or_default().entry(register).or_default();
+        let difference = match RowKey::of(&entry.key) {
+            Some(row) => {
+                let register = Key::from(&*row.register_of(&entry.key));
+                decoded.rows.entry(row).or_default().entry(register).or_default()
+            }
+            None if entry.key.is_empty() || is_reserved(&entry.key) => return Err(CommandError::Malformed),
+            None => decoded.keys.entry(entry.key.clone()).or_default(),
+        };
         match role {
             REMOVED => difference.removed.push(entry),
             ADDED => difference.added.push(entry),
@@ -144,7 +194,7 @@ pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, C
             _ => difference.latest = Some(entry),
         }
     }
-    Ok(rows)
+    Ok(decoded)
 }
 
 fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
@@ -152,12 +202,17 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
     let key = reader.text(KEY_BYTES_MAX)?.into();
     let hlc = Hlc(reader.varint()?);
     let expires = (flags & EXPIRES != 0).then(|| reader.varint()).transpose()?;
+    let member = (flags & !(EXPIRES | VALUE) == REMOVED)
+        .then(|| reader.array())
+        .transpose()?;
     let length = reader.length("value", VALUE_BYTES_MAX)?;
     let value = match flags & VALUE {
         0 => StoredValue::evicted(ContentHash(reader.array()?), length as u32),
         _ => StoredValue::Loaded(reader.take(length)?.into()),
     };
     let entry = Entry {
+        dot: Dot::new(AuthorId([0; 16]).with_member(MemberId(member.unwrap_or_default())), 0),
+        kind: if flags & COUNT == 0 { Kind::Value } else { Kind::Counter },
         expires: expires.map(|at| Timestamp(at).min(EXPIRY_MAX)),
         ..unwritten_entry(key, value, hlc)
     };

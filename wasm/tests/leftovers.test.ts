@@ -1,0 +1,133 @@
+/** Writes that meet a concurrent delete, whichever device was offline. */
+import { type GossipStore, increment } from '@gossipstore/core';
+import { addMember, connect } from '@gossipstore/core/testing';
+import { expect, it } from 'vitest';
+import { skipTime } from './cards.js';
+import { editor, noteOf, schema, storedUpdates, textOf } from './notes.js';
+import { meet, member, temporaryFolder } from './store.js';
+
+const rowsOf = (store: GossipStore) => store.collection('rows');
+
+/** With a link, a member keeps its author id, and so continues its subtotals. */
+async function online() {
+  const store = await member();
+  await connect(store, await member());
+  return store;
+}
+
+it('counts only the increments that a reset has not seen', async () => {
+  const [ada, ben] = [await member(), await online()];
+  await rowsOf(ben).insert({ id: 'r', count: 0 });
+  const count = (amount: number) =>
+    Promise.all([ben.increment('k', amount), rowsOf(ben).update('r', { count: increment(amount) })]);
+  await count(500);
+  await meet(ada, ben);
+  await ada.delete('k');
+  await rowsOf(ada).delete('r');
+  await rowsOf(ada).insert({ id: 'r', count: 0 });
+  expect([await ada.get('k'), await ada.has('k')]).toEqual([undefined, false]);
+  await count(1);
+  await meet(ada, ben);
+  for (const store of [ada, ben]) {
+    expect([await store.get('k'), (await rowsOf(store).get('r'))?.count]).toEqual([1, 1]);
+    expect(await rowsOf(store).conflicts()).toEqual([]);
+  }
+});
+
+it('keeps a reset across an opening and in a backup', async () => {
+  const storage = { directory: temporaryFolder() };
+  const [ada, ben] = [await member({ storage }, 'reset'), await online()];
+  await ben.increment('k', 500);
+  await meet(ada, ben);
+  await ada.delete('k');
+  const copy = await member();
+  await copy.import(await ada.export());
+  await ada.close();
+  await ben.increment('k');
+  for (const store of [await member({ storage }, 'reset'), copy]) {
+    expect(store.size).toBe(0);
+    await meet(store, ben);
+    expect(await store.get('k')).toBe(1);
+  }
+});
+
+it('reads an insert back as given, with the update of a deleted row as a conflict', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await rowsOf(ada).insert({ id: 'r', isAdmin: false });
+  await meet(ada, ben);
+  await rowsOf(ada).delete('r');
+  await rowsOf(ben).update('r', { isAdmin: true });
+  await meet(ada, ben);
+  await rowsOf(ada).insert({ id: 'r', isAdmin: false });
+  expect(await rowsOf(ada).get('r')).toMatchObject({ isAdmin: false });
+  expect(await rowsOf(ada).conflicts()).toMatchObject([{ fields: { isAdmin: [{ value: false }, { value: true }] } }]);
+});
+
+it('keeps the author of a row that an undo or a restore brings back', async () => {
+  const ada = await member();
+  await using ben = await addMember(ada);
+  await rowsOf(ben).insert({ id: 'r', title: 'Soup' });
+  await expect.poll(() => rowsOf(ada).count()).toBe(1);
+  const [row, backup] = [await rowsOf(ada).get('r'), await ada.export()];
+  for (const bringBack of [() => ada.undo(), () => ada.restore(backup)]) {
+    await skipTime();
+    await rowsOf(ada).delete('r');
+    await bringBack();
+    expect(await rowsOf(ada).find({ where: { updatedBy: row?.updatedBy ?? '' } })).toEqual([row]);
+  }
+});
+
+it.each(['memory', 'disk'])('keeps typing beside a delete and a restore, with its base in %s', async (place) => {
+  const options = { schema, storage: { directory: temporaryFolder() } };
+  const [ada, cy] = [await member({ schema }), await member({ schema })];
+  let ben = await member(options, `typing in ${place}`);
+  const typed = await editor(ada);
+  typed.text.insert(0, 'Soup.');
+  const backup = await ada.export();
+  // A short update and a long one lie in different records.
+  const later = [' Salad.'.repeat(20), ' Bread.'.repeat(2_000)];
+  for (const text of later) {
+    typed.text.insert(typed.text.length, text);
+    await noteOf(ada);
+  }
+  await meet(ada, ben);
+  await ada.collection('notes').delete('r');
+  await ada.restore(backup);
+  // Ben is online, and only Ada is away.
+  const separate = await connect(ben, cy);
+  const { text, close } = await editor(ben);
+  text.insert(text.length, ' Tea.');
+  await close();
+  separate();
+  if (place === 'disk') {
+    await ben.close();
+    ben = await member({ ...options, cache: { maxItems: 1 } }, `typing in ${place}`);
+  }
+  await connect(ada, ben);
+  await expect.poll(() => textOf(ada)).toBe(`Soup.${later.join('')} Tea.`);
+});
+
+it('brings text back once if two devices restore one backup', async () => {
+  const [ada, ben] = [await member({ schema }), await member({ schema })];
+  const { text } = await editor(ada);
+  text.insert(0, 'Soup. ');
+  const backup = await ada.export();
+  text.delete(0, text.length);
+  await meet(ada, ben);
+  await Promise.all([ada.restore(backup), ben.restore(backup)]);
+  await meet(ada, ben);
+  expect(await textOf(ada)).toBe('Soup. ');
+});
+
+it('leaves no text of a deleted row that another device has scrubbed meanwhile', async () => {
+  const [ada, ben] = [await member({ schema }), await member({ schema })];
+  const { text } = await editor(ben);
+  text.insert(0, 'the door code is 4711!');
+  await noteOf(ben);
+  text.delete(text.length - 1, 1);
+  await meet(ada, ben);
+  await ben.collection('notes').delete('r');
+  await ada.export();
+  await connect(ada, ben);
+  await expect.poll(() => storedUpdates(ada)).toEqual([]);
+});
