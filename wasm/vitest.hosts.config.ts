@@ -10,7 +10,7 @@ import base from './vitest.config.ts';
 const FILES = [
   'batch,changes,counter,entries,expiry,range,siblings',
   'collections,concurrent-fields,fields,forms,form-inputs,arrival-model,queries,schemas',
-  'call-order,history,transaction,view-atomicity,views',
+  'call-order,document-history,history,transaction,view-atomicity,views',
   'backup,copies,documents,files',
 ];
 const TESTS = `tests/{${FILES.join()}}.test.ts`;

@@ -16,11 +16,14 @@ setFlagsFromString('--expose-gc');
 const gc = runInNewContext('gc') as () => void;
 const collectGarbage = () => setImmediate().then(gc).then(setImmediate);
 
+/** The model pauses by this API of browsers. */
+const scheduler = { postTask: setImmediate };
+
 it.for(seeds(SEEDS).flatMap((seed) => Object.entries(model).map(([name, run]) => [name, seed, run] as const)))(
   '%s (GOSSIPSTORE_SEED=%i)',
   { timeout: 300_000 },
   async ([, seed, run]) => {
-    Object.assign(globalThis, { core, collectGarbage, storageOfModel: hostStorage() });
+    Object.assign(globalThis, { core, scheduler, collectGarbage, storageOfModel: hostStorage() });
     await run(testing, seed, SCHEDULES_OR_STORIES);
   },
 );

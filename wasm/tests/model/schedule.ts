@@ -177,12 +177,18 @@ class Schedule {
     const expiries = await Promise.all(TABS.map((tab) => this.#caller(tab).expire()));
     this.#scene.plan = undefined;
     await this.#synchronise();
-    await skipTime(LONG_SKIP_MS);
+    await this.#skipLong();
     await this.#checkAll();
-    await skipTime(LONG_SKIP_MS);
+    await this.#skipLong();
     for (const expire of expiries) expire();
     this.#counts.expiries += 1;
     await this.#checkAll();
+  }
+
+  /** Moves the clock while the members are apart. A session that is under way would time out. */
+  async #skipLong(): Promise<void> {
+    this.#world.separate();
+    await skipTime(LONG_SKIP_MS);
   }
 
   async #checkAll(): Promise<void> {
