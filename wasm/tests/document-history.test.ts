@@ -182,6 +182,22 @@ it.each(['note', 'title'])('keeps a new row whose %s another member has changed'
   expect(await ada.read()).toBe(part === 'note' ? 'Soup: BEN' : 'Tea: ');
 });
 
+it('keeps a new row to whose note another member has added a block without text', async () => {
+  const [ada, ben] = [await person(), await person()];
+  await ada.rows.insert({ id: 'r', title: 'Soup' });
+  await meet(ada.store, ben.store);
+  await ben.edit((doc) => doc.getXmlFragment('default').insert(0, [new XmlElement('image')]));
+  await meet(ada.store, ben.store);
+  expect([(await ada.store.undo()).outcome, await ada.read()]).toEqual(['refused', 'Soup: ']);
+});
+
+it('undoes an insert after the undo of its own blocks', async () => {
+  const { store, rows, edit, read } = await person();
+  await rows.insert({ id: 'r', title: 'Soup' });
+  await edit((doc) => doc.getXmlFragment('default').insert(0, [new XmlElement('image'), new XmlText('Leeks')]));
+  expect([await store.undo(), await store.undo(), await read()]).toEqual([COMPLETE, COMPLETE, undefined]);
+});
+
 it('removes undone text from the store', async () => {
   const { ada } = await two();
   await ada.edit((doc) => doc.getText().insert(0, 'door code'));

@@ -9,7 +9,7 @@ import { Doc, encodeStateAsUpdate } from 'yjs';
 import { asyncDispose } from '../basics/built-in.js';
 import type { DocumentFormat, DocumentSource } from '../documents/document-format.js';
 import { Binding } from '../extensions/yjs/binding.js';
-import { textOf } from '../extensions/yjs/content.js';
+import { isSameContent, textOf } from '../extensions/yjs/content.js';
 import { Cursors } from '../extensions/yjs/cursors.js';
 import { recordEdits } from '../extensions/yjs/edit-history.js';
 import { revert } from '../extensions/yjs/revert.js';
@@ -61,6 +61,7 @@ const format: DocumentFormat = {
   },
   compact,
   text: textOf,
+  isSameContent,
   revert,
   scrub: scrubCollection,
   open,

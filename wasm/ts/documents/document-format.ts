@@ -15,6 +15,8 @@ export interface DocumentFormat {
   /** Returns as few updates as have the same effect, without deleted content. */
   compact(updates: readonly Uint8Array[]): Uint8Array[];
   text(updates: readonly Uint8Array[]): string;
+  /** Returns whether two documents read the same, including their nodes without text. */
+  isSameContent(one: readonly Uint8Array[], other: readonly Uint8Array[]): boolean;
   /** Returns the update after which all these read like `backup`, unless they do already. */
   revert(backup: readonly Uint8Array[], later: readonly Uint8Array[]): Uint8Array | undefined;
   /** Removes the deleted content from the stored updates. It writes nothing if there is none. */

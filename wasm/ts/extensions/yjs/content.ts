@@ -5,6 +5,9 @@ import { load } from './updates.js';
 /** The names of a line break in HTML, Tiptap and ProseMirror. */
 const LINE_BREAK = /^(br|hard_?break)$/i;
 
+/** Updates do not say which types the roots have. These two together show the content of all. */
+const ROOT_TYPES = [Text, YArray];
+
 /** A shared type, a run of text, or any other value. */
 interface ContentNode {
   /** Its name, attributes or value, encoded. */
@@ -32,8 +35,17 @@ export function textOf(updates: readonly Uint8Array[]): string {
 
 /** Returns whether a document differs from a backup at most by the empty nodes of a restore. */
 export function readsLike(present: readonly Uint8Array[], backup: readonly Uint8Array[]): boolean {
-  // Updates do not say which types the roots have. These two together show the content of all.
-  return [Text, YArray].every((Root) => matches(read(present, Root), read(backup, Root)));
+  return ROOT_TYPES.every((Root) => matches(read(present, Root), read(backup, Root)));
+}
+
+/** Returns whether two documents have the same content, including nodes without text. */
+export function isSameContent(one: readonly Uint8Array[], other: readonly Uint8Array[]): boolean {
+  return ROOT_TYPES.every((Root) => {
+    // A root cannot be deleted, so an empty one counts as missing.
+    const rootsOf = (updates: readonly Uint8Array[]) =>
+      JSON.stringify(read(updates, Root).children.filter(({ children }) => children.length > 0));
+    return rootsOf(one) === rootsOf(other);
+  });
 }
 
 /** Returns whether somebody can type into a value, or into a part of it. */

@@ -126,7 +126,7 @@ async function deleteIfAsInserted(
     const format = collections.documentFormat(collection, field);
     const stored = await documents.read({ collection, id, field }, new Map(), read);
     const inserted = initial.flatMap(([name, update]) => (name === field ? [update] : []));
-    if (!format || format.revert(inserted, [...stored.values()])) return undefined;
+    if (!format?.isSameContent(inserted, [...stored.values()])) return undefined;
   }
   return send({
     operations: [{ delete: [collection, id, row.version] }],
