@@ -1,5 +1,5 @@
 /** An untouched input is no change, whenever the change of another member arrives. */
-import { type Collection, confirmed, defineCollection, increment, typed } from '@gossipstore/core';
+import { assign, type Collection, confirmed, defineCollection, increment, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { card, fieldsOf, skipTime, two } from './cards.js';
@@ -96,6 +96,7 @@ it.each([
   ['a deleted line break', 'a\nb', 'a\nb', 'ab', 'ab'],
   ['the answer "no"', undefined, undefined, false, false],
   ['checkboxes for some elements', new Set(['a', 'z']), new Set(['a']), new Set(['b']), new Set(['b', 'z'])],
+  ['nested checkboxes', [new Set('az')], [new Set('a')], [new Set('b')], [new Set('bz')]],
   [
     'a preset property',
     undefined,
@@ -109,6 +110,35 @@ it.each([
   form.initialize({ field });
   await form.save({ field });
   expect(await read()).toEqual(expected);
+});
+
+describe.each([false, true])('untouched parts keep their values, with `initialize`: %s', (isInitialized) => {
+  const STORED = { n: 1, at: NOON, text: 'a\nb' };
+  const INPUTS = { n: 1, at: new Date(2027, 0, 5), text: 'ab', note: '' };
+
+  it.each([
+    ['a nested object', (part: object) => ({ geo: part })],
+    ['an array', (part: object) => [part]],
+  ])('in %s, over several saves', async (_, wrap) => {
+    const { form, read } = await alone(wrap(STORED));
+    if (isInitialized) form.initialize({ field: wrap(INPUTS) });
+    for (const n of [2, 3]) {
+      await form.save({ field: wrap({ ...INPUTS, n }) });
+      expect(await read()).toEqual(wrap({ ...STORED, n }));
+    }
+  });
+
+  it('in an object that is in conflict', async () => {
+    const { ada, ben, sync } = await two({ style: STORED });
+    await ada.cards.update('r', { style: assign({ n: 2 }) });
+    await ben.cards.update('r', { style: assign({ n: 3 }) });
+    await sync();
+    const form = ada.cards.form((await ada.cards.get('r')) as never);
+    if (isInitialized) form.initialize({ style: INPUTS });
+    await form.save({ style: { ...INPUTS, n: 9 } });
+    const row = await ada.cards.get('r');
+    expect([row?.style, row?.conflicts]).toEqual([{ ...STORED, n: 9 }, {}]);
+  });
 });
 
 describe.each([

@@ -2,6 +2,7 @@
 import { classOf, isPlainObject } from '../basics/built-in.js';
 import { areEqual } from '../data/codec/equal.js';
 import { asFile } from '../data/values/attachments.js';
+import { isElement } from '../rows/operators.js';
 import { type Fields, own } from '../rows/row-cell.js';
 import { sorted } from './edit.js';
 
@@ -10,6 +11,11 @@ export interface Base {
   readonly value: unknown;
   /** Whether it was read from the input. Otherwise it is the row's, and was only put into it. */
   readonly isExact: boolean;
+}
+
+/** A base, with the value that the row had for it. */
+export interface StoredBase extends Base {
+  readonly stored: unknown;
 }
 
 const SECOND_MS = 1_000;
@@ -24,6 +30,31 @@ export function isUnchanged(base: Base, input: unknown): boolean {
   if (Array.isArray(value) && Array.isArray(input))
     return value.length === input.length && value.every((item, i) => isUnchanged({ value: item, isExact }, input[i]));
   return isReadAs(value, input);
+}
+
+/** Returns a value to write: the input, with the stored value of each untouched part. */
+export function withUntouched(bases: readonly StoredBase[], input: unknown): unknown {
+  const { value, stored } = bases.at(-1) as StoredBase;
+  if (bases.every((base) => isUnchanged(base, input))) return stored;
+  const partAt = (key: string) => {
+    const of = (whole: unknown) => own(whole as Fields, key);
+    const parts = bases.map(({ value, stored, isExact }) => ({ value: of(value), stored: of(stored), isExact }));
+    return withUntouched(parts, of(input));
+  };
+  const all = [input, ...bases.flatMap((base) => [base.value, base.stored])];
+  if (all.every(isPlainObject)) {
+    const properties = Object.keys({ ...(input as Fields), ...(stored as Fields) }).map((name) => [name, partAt(name)]);
+    return Object.fromEntries(properties.filter(([, property]) => property !== undefined));
+  }
+  if (Array.isArray(input) && all.every((one) => Array.isArray(one) && one.length === input.length))
+    return input.map((_, at) => partAt(String(at)));
+  if (!all.every(isSetOfElements)) return input;
+  const withoutInput = [...(stored as Set<unknown>)].filter((element) => !(value as Set<unknown>).has(element));
+  return new Set([...(input as Set<unknown>), ...withoutInput]);
+}
+
+export function isSetOfElements(value: unknown): value is Set<unknown> {
+  return classOf(value) === 'Set' && [...(value as Set<unknown>)].every(isElement);
 }
 
 export function changedProperties({ value, isExact }: Base, input: Fields): string[] {

@@ -18,7 +18,7 @@ import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
 import { type Items, isOperator, type Origin } from './edit.js';
-import { type Base, isUnchanged } from './form-inputs.js';
+import { isUnchanged, type StoredBase, withUntouched } from './form-inputs.js';
 import { itemsOf } from './item-edits.js';
 
 /** One call of `save`. */
@@ -29,7 +29,7 @@ interface Save extends Origin {
 }
 
 /** The value that a save has given a field. */
-interface Saved extends Base {
+interface Saved extends StoredBase {
   readonly save: Save;
 }
 
@@ -128,26 +128,27 @@ export class Form<New = Record<string, unknown>> {
     const noted = Object.entries(changes).map(([name, given]) => {
       if (given instanceof DocumentHandle) return [name, given];
       const value = isOperator(given) ? given.argument : snapshot(given);
-      const change = isOperator(given) ? given : this.#changeOf(save, name, value);
-      if (!isOperator(given) || given.kind === 'confirm') this.#add(name, { value, isExact: true, save });
+      const stored = isOperator(given) ? value : withUntouched(this.#basesOf(name), value);
+      const change = isOperator(given) ? given : this.#changeOf(save, name, value, stored);
+      if (!isOperator(given) || given.kind === 'confirm') this.#add(name, { value, stored, isExact: true, save });
       return [name, change];
     });
     return Object.fromEntries(noted);
   }
 
   /** Returns the change that writes a value. Its items, if it has any, are noted in the save. */
-  #changeOf(save: Save, name: string, value: unknown): unknown {
+  #changeOf(save: Save, name: string, value: unknown, whole: unknown): unknown {
     const bases = this.#basesOf(name);
     const isFirst = bases.some((base) => !('save' in base));
     const stored = own(this.#openedValues, name);
     // Only `assign` can write an object with files. Only a whole value ends `null` or a conflict.
-    const hasFile = isPlainObject(value) && Object.values(value).some(asFile);
+    const hasFile = isPlainObject(whole) && Object.values(whole).some(asFile);
     const isWhole = isFirst && !hasFile && (stored === null || Object.hasOwn(this.#openedConflicts, name));
-    const items = isWhole ? undefined : itemsOf(value, bases, isFirst && stored === undefined);
+    const items = isWhole ? undefined : itemsOf(value, whole, bases, isFirst && stored === undefined);
     if (items) save.items.set(name, items);
     if (hasFile && items) return items.operators[0];
     // Were it skipped because an equal value has arrived, that one's successor would replace it.
-    return isPlainObject(value) ? value : confirmed(value);
+    return isPlainObject(whole) ? whole : confirmed(whole);
   }
 
   /**
@@ -178,9 +179,10 @@ export class Form<New = Record<string, unknown>> {
    * Returns the values that a field may have by this form's saves: that of the last one that holds,
    * and those of all later ones. An undo does not take back a value that the field had already.
    */
-  #basesOf(name: string): Base[] {
+  #basesOf(name: string): StoredBase[] {
     const isExact = Object.hasOwn(this.#initial, name);
-    let bases = [{ value: own(isExact ? this.#initial : this.#openedValues, name), isExact }];
+    const stored = own(this.#openedValues, name);
+    let bases = [{ value: isExact ? own(this.#initial, name) : stored, stored, isExact }];
     for (const saved of this.#saves.get(name) ?? [])
       bases = saved.save.isStored && !saved.save.receipt?.step?.isUndone ? [saved] : [...bases, saved];
     return bases;

@@ -5,24 +5,25 @@
 import { classOf, isPlainObject } from '../basics/built-in.js';
 import { asFile } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
-import { FieldOperator, increment, isElement } from '../rows/operators.js';
+import { FieldOperator, increment } from '../rows/operators.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
 import { type Edit, type Items, toEdit } from './edit.js';
-import { type Base, changedProperties } from './form-inputs.js';
+import { type Base, changedProperties, isSetOfElements } from './form-inputs.js';
 
 /**
  * Returns the operators for the items in which a value differs from any of its bases, or
  * `undefined` if it has to be written whole.
+ * @param whole the value with its untouched parts as they are stored
  * @param isMissing whether the first base is that of a missing field
  */
-export function itemsOf(value: unknown, bases: readonly Base[], isMissing: boolean): Items | undefined {
+export function itemsOf(value: unknown, whole: unknown, bases: readonly Base[], isMissing: boolean): Items | undefined {
   // It was typed, or is `Number('')`. As an increment, it gives way to the values of others.
   if (value === 0)
     return isMissing && !bases.some(({ isExact }) => isExact) ? { operators: [increment(0)] } : undefined;
   const values = bases.map((base, at) => (at === 0 && isMissing ? (base.value ?? emptyLike(value)) : base.value));
   if (isPlainObject(value) && values.every(isPlainObject)) {
     const changed = new Set(bases.flatMap((base) => changedProperties(base, value)));
-    const properties = Object.fromEntries(Array.from(changed, (name) => [name, own(value, name)]));
+    const properties = Object.fromEntries(Array.from(changed, (name) => [name, own(whole as Fields, name)]));
     const rest = Object.entries(value).filter(([name, property]) => !changed.has(name) && !asFile(property));
     return {
       operators: [new FieldOperator('assign', properties)],
@@ -54,8 +55,4 @@ export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[
 
 function emptyLike(value: unknown): unknown {
   return isPlainObject(value) ? {} : new Set();
-}
-
-function isSetOfElements(value: unknown): value is Set<unknown> {
-  return classOf(value) === 'Set' && [...(value as Set<unknown>)].every(isElement);
 }
