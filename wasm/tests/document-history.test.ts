@@ -145,6 +145,16 @@ it('puts values of a map back, and says if another member has set one since', as
   expect([await ada.store.undo(), map.get('n')]).toEqual([{ outcome: 'refused', kept }, 9]);
 });
 
+it('leaves a key of a map deleted that another member has deleted since', async () => {
+  const { ada, ben, sync } = await two();
+  for (const value of [1, 2]) await ada.edit((doc) => doc.getMap('map').set('n', value));
+  await sync();
+  await ben.edit((doc) => doc.getMap('map').delete('n'));
+  await sync();
+  const map = (await ada.open()).doc.getMap('map');
+  expect([(await ada.store.undo()).outcome, map.has('n')]).toEqual(['refused', false]);
+});
+
 it.each(['deleted', 'inserted anew'])('says that the row of an edit was %s', async (kind) => {
   const { ada, ben, sync } = await two('Leeks');
   await ada.edit((doc) => doc.getText().delete(0, 2));

@@ -42,9 +42,16 @@ export function changeOf({ beforeState, afterState, deleteSet }: Transaction): C
 export function invert(tr: Transaction, { insertions, deletions }: Change): boolean {
   const latest = (item: Item) => latestOf(tr, item);
   const inserted = new Set(itemsIn(tr, insertions).flatMap(latest));
+  // The values that the change has left in maps, and that a later one has deleted or replaced.
+  const outdated = itemsIn(tr, insertions).filter(
+    (item) => item.parentSub !== null && !isDeleted(deletions, item.lastId) && latest(item).every((one) => one.deleted),
+  );
   const results = [...inserted].map((item) => remove(tr, item, inserted));
   const older = itemsIn(tr, deletions).filter(({ id }) => !isDeleted(insertions, id));
-  const deleted = new Set(older.flatMap(latest));
+  const outdatedKeys = new Set(outdated.map(lastOfKey));
+  const restorable = older.filter((item) => item.parentSub === null || !outdatedKeys.has(lastOfKey(item)));
+  results.push(restorable.length === older.length);
+  const deleted = new Set(restorable.flatMap(latest));
   // Restoring one item may split another.
   for (const { id, length } of Array.from(deleted, ({ id, length }) => ({ id, length })))
     for (const item of itemsAt(tr, id, length)) results.push(restore(tr, item, deleted));
@@ -101,6 +108,11 @@ function leftIn(tr: Transaction, parent: Node, item: Item): Item | null {
     if (copy) return copy;
   }
   return null;
+}
+
+/** Returns the last item under the key of a map's item, which identifies that key. */
+function lastOfKey({ parent, parentSub }: Item): Item | undefined {
+  return (parent as Node)._map.get(parentSub as string);
 }
 
 /** Returns an item, or the parts of its latest copy. */
