@@ -201,11 +201,20 @@ it('keeps a new row to whose note another member has added a block without text'
   expect([(await ada.store.undo()).outcome, await ada.read()]).toEqual(['refused', 'Soup: ']);
 });
 
-it('undoes an insert after the undo of its own blocks', async () => {
+it.each(['insert', 'upsert'])('undoes an %s after the undo of its own blocks', async (call) => {
   const { store, rows, edit, read } = await person();
-  await rows.insert({ id: 'r', title: 'Soup' });
+  await (call === 'insert'
+    ? rows.insert({ id: 'r', title: 'Soup' })
+    : rows.upsert('r', { title: 'Soup', likes: increment(1) }));
   await edit((doc) => doc.getXmlFragment('default').insert(0, [new XmlElement('image'), new XmlText('Leeks')]));
   expect([await store.undo(), await store.undo(), await read()]).toEqual([COMPLETE, COMPLETE, undefined]);
+});
+
+it('keeps an older row at the undo of an upsert that has set all its fields', async () => {
+  const { ada } = await two();
+  await ada.rows.upsert('r', { title: 'Stew' });
+  await ada.edit((doc) => doc.getText().insert(0, 'Leeks'));
+  expect([await ada.store.undo(), await ada.store.undo(), await ada.read()]).toEqual([COMPLETE, COMPLETE, 'Soup: ']);
 });
 
 it('removes undone text from the store', async () => {

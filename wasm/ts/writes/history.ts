@@ -54,7 +54,7 @@ export interface Outcome {
   readonly undoRecord?: Action | undefined;
   readonly isIrreversible?: boolean;
   readonly kept?: readonly Stayed[];
-  /** Its inserts and deletes of rows that have documents. */
+  /** Its inserts, upserts and deletes of rows that have documents. */
   readonly rowOperations?: readonly WriteOperation[];
 }
 

@@ -206,9 +206,9 @@ export class Writer {
     receipt.reply = reply;
     if (!step) return reply;
     const isNoted = (operation: WriteOperation) =>
-      'insert' in operation
-        ? hasDocuments(operation.insert[0])
-        : 'delete' in operation && hasDocuments(operation.delete[0]);
+      ('insert' in operation && hasDocuments(operation.insert[0])) ||
+      ('upsert' in operation && hasDocuments(operation.upsert[0])) ||
+      ('delete' in operation && hasDocuments(operation.delete[0]));
     const outcome = operations.some(isNoted)
       ? reply.then((reply) => ({ ...reply, rowOperations: operations.filter(isNoted) }))
       : reply;

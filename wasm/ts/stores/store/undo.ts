@@ -1,6 +1,7 @@
 /** `undo` and `redo`: reverses a step of the history, and says what has stayed. */
 
 import type { GossipStoreError } from '../../basics/errors.js';
+import { applyEdit, type Edit } from '../../collections/edit.js';
 import { decodeValue } from '../../data/codec/codec.js';
 import { areEqual } from '../../data/codec/equal.js';
 import type { WriteOperation, WriteRequest } from '../../gossipstore.js';
@@ -84,8 +85,11 @@ async function reverseEntry(
 
   // The engine takes an edit to a document and its undo for two changes, and keeps the new row.
   const inserts = new Map<string, WriteOperation | undefined>();
-  for (const operation of rowOperations)
-    inserts.set(targetOf(operation), inserts.has(targetOf(operation)) ? undefined : operation);
+  for (const operation of rowOperations) {
+    const target = targetOf(operation);
+    if (!inserts.has(target)) inserts.set(target, operation);
+    else if (!('upsert' in operation)) inserts.set(target, undefined);
+  }
   const remaining: Stayed[] = [];
   for (const one of stayed) {
     const [collection, id, field, reason] = one;
@@ -110,18 +114,19 @@ function lastRecords(actions: readonly Action[]): Uint8Array[] {
   return records.reverse();
 }
 
-/** Deletes a row whose fields and documents read as an insert has made them. */
+/** Deletes a row whose fields and documents read as an insert or an upsert has made them. */
 async function deleteIfAsInserted(
   operation: WriteOperation,
   send: (request: Pick<WriteRequest, 'operations' | 'expectedRows'>) => Promise<Outcome>,
   { writer, collections, documents }: Internals,
 ): Promise<Outcome | undefined> {
-  if (!('insert' in operation)) return undefined;
-  const [collection, id, fields, , , initial] = operation.insert;
+  const made = rowMadeBy(operation);
+  if (!made) return undefined;
+  const { collection, id, fields, initial } = made;
   const { read } = writer.exclusiveAccess();
   const [row] = (await read({ call: 'query', ...rowRequest(collection, id), isExpected: true })).rows;
   if (!row || 'problem' in row || !row.documents || row.conflicts?.length) return undefined;
-  if (!areEqual(decodeValue(row.fields), decodeValue(fields))) return undefined;
+  if (!areEqual(decodeValue(row.fields), fields)) return undefined;
   for (const [field] of row.documents) {
     const format = collections.documentFormat(collection, field);
     const stored = await documents.read({ collection, id, field }, new Map(), read);
@@ -132,6 +137,21 @@ async function deleteIfAsInserted(
     operations: [{ delete: [collection, id, row.version] }],
     expectedRows: [[collection, id, row.version]],
   });
+}
+
+/** Returns the row that an operation makes if its id is free. */
+function rowMadeBy(operation: WriteOperation) {
+  if ('insert' in operation) {
+    const [collection, id, fields, , , initial] = operation.insert;
+    return { collection, id, fields: decodeValue(fields), initial };
+  }
+  if (!('upsert' in operation)) return undefined;
+  const [collection, id, changes] = operation.upsert;
+  const fields = changes.map(({ field: name, kind, value: bytes, fallback }) => {
+    const edit = { name, bytes, kind: kind === 'keep' || kind === 'confirm' ? 'set' : kind } as Edit;
+    return [name, applyEdit(fallback && decodeValue(fallback), edit)];
+  });
+  return { collection, id, fields: Object.fromEntries(fields.filter(([, value]) => value !== undefined)), initial: [] };
 }
 
 /** A row stays if it changes meanwhile, or has an edit that this device lacks. */
