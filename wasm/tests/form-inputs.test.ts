@@ -44,6 +44,8 @@ const CHANGED: typeof UNTOUCHED = [
   ['a cleared set', new Set(['a']), new Set()],
   ['a removed property', { isHome: false }, {}],
   ['one input of a missing object', undefined, { city: 'Bonn', zip: '' }],
+  ['0 beside an input of a missing object', undefined, { h: 1, w: 0 }],
+  ['only 0 in a missing object', undefined, { w: 0 }],
   ['one input of `null`', null, { city: 'Bonn', zip: '' }],
 ];
 
@@ -151,6 +153,7 @@ describe.each([
     title: z.string().optional(),
     cents: z.number().optional(),
     tags: z.set(z.string()).optional(),
+    size: z.object({ h: z.number(), w: z.number() }).optional(),
     address: z.object({ city: z.string(), zip: z.string() }).nullish(),
   });
 
@@ -180,6 +183,7 @@ describe.each([
     ['a missing number', {}, { cents: 5 }, { cents: 0 }, { cents: 5 }],
     ['a missing counter', {}, { cents: increment(5) }, { cents: 0 }, { cents: 5 }],
     ['a number beside an increment', { cents: 10 }, { cents: increment(-3) }, { cents: 20 }, { cents: 17 }],
+    ['a number of a missing object', {}, { size: { h: 1, w: 5 } }, { size: { h: 1, w: 0 } }, { size: { h: 1, w: 5 } }],
     ['a missing fraction', {}, { cents: 0.5 }, { cents: 0 }, { cents: 0.5 }],
     ['a line break', { title: 'Lunch\n' }, { title: 'Dinner' }, { title: 'Lunch' }, { title: 'Dinner' }],
     ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],

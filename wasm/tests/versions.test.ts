@@ -208,6 +208,27 @@ it('a form of the new version keeps a concurrent edit of the old field', async (
   expect((await adas.get('a'))?.conflicts.tags?.map(({ value }) => [...value])).toEqual([['dinner'], ['lunch']]);
 });
 
+it.each([
+  ['before', { tag: 'a' }, 'a'],
+  ['after', { tag: 'a' }, 'a'],
+  ['after', {}, ''],
+])('forms merge an upgraded set if one save arrives %s the other: %j', async (arrives, old, start) => {
+  const [ada, ben] = [await member(), await member()];
+  await ada.collection('rows').insert({ id: 'r', ...old });
+  await meet(ada, ben);
+  const upgraded = defineCollection(typed<{ tags: Set<string> }>(), {
+    upgrade: { tags: { tag: (tag: string) => new Set([tag]) } },
+  });
+  const [adas, bens] = [(await withRows(ada, upgraded)).rows, (await withRows(ben, upgraded)).rows];
+  const form = adas.form((await adas.get('r')) as never);
+  await bens.form((await bens.get('r')) as never).save({ tags: new Set(`${start}b`) });
+  if (arrives === 'before') await meet(ada, ben);
+  await form.save({ tags: new Set(`${start}c`) });
+  await meet(ada, ben);
+  const row = await bens.get('r');
+  expect([row?.tags, row?.conflicts]).toEqual([new Set(`${start}bc`), {}]);
+});
+
 it('sorts by a field with an upgrade', async () => {
   const store = await member();
   await store.collection('rows').insertMany(['10', '9', '100'].map((text) => ({ text })));

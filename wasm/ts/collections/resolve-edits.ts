@@ -50,7 +50,9 @@ export function resolveEdits(
     }
     const result = results.get(name);
     const validated = withOutput(edit, result, own(output, name));
-    if (!upgrade || (!isSet && stored !== undefined)) return validated;
+    // The records of a form's `add` follow its `remove`.
+    const hasSuccessor = edit.kind === 'add' && edit.origin?.items?.has(name);
+    if (!upgrade || (!isSet && stored !== undefined) || hasSuccessor) return validated;
     // An operator stores the converted value as its start, which a concurrent `set` hides. Only
     // different records reveal that, so a `set` writes its record even if that stays the same.
     const records = upgrade
