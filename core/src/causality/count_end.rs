@@ -4,6 +4,9 @@
 //! A subtotal holds all increments of its author, so a concurrent one would bring the removed
 //! increments back. An *end* is a hidden entry with the amount of a removed subtotal, which it
 //! names as its only removed dot.
+//!
+//! An undo brings a subtotal back as a *revival*: a counter that names the dot of that subtotal
+//! twice, and then the first one that this has continued. Revivals of one subtotal count once.
 
 use alloc::vec::Vec;
 
@@ -32,6 +35,19 @@ impl Entry {
             .filter(|_| self.expires == Some(END_EXPIRY))
     }
 
+    /// Returns the dots of the last and the first subtotal that this entry revives, if any.
+    pub(crate) fn revived(&self) -> Option<(Dot, Dot)> {
+        match self.removes[..] {
+            [last, again, first] if last == again && self.kind == Kind::Counter => Some((last, first)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this is a subtotal that its author may continue.
+    pub(crate) fn is_subtotal(&self) -> bool {
+        self.kind == Kind::Counter && self.revived().is_none()
+    }
+
     /// Returns the first subtotal that this one continues, or its own dot. An entry that has no
     /// event yet names only subtotals of its author.
     pub(crate) fn first_subtotal(&self) -> Dot {
@@ -41,6 +57,7 @@ impl Entry {
 }
 
 /// Returns the entries of plain keys without the ends, and each subtotal less its ended amount.
+/// A repeated revival has the amount 0.
 pub(crate) fn subtract_ends<'a>(entries: impl Iterator<Item = &'a Entry> + Clone) -> Vec<Entry> {
     let amount = |entry: &Entry| entry.value.loaded().and_then(|value| counter::decode(value));
     let mut ends = OrderedMap::new();
@@ -48,16 +65,45 @@ pub(crate) fn subtract_ends<'a>(entries: impl Iterator<Item = &'a Entry> + Clone
         let latest = ends.entry((&end.key, dot.author)).or_insert((0, 0));
         *latest = (dot.n, amount(end).unwrap_or(0)).max(*latest);
     }
+    let mut revivals = OrderedMap::new();
+    for (entry, (last, first)) in entries.clone().filter_map(|entry| Some((entry, entry.revived()?))) {
+        let latest = revivals.entry((&entry.key, first)).or_insert((last, entry.dot));
+        *latest = (last, entry.dot).max(*latest);
+    }
     let others = entries.filter(|entry| entry.expires != Some(END_EXPIRY));
     Vec::from_iter(others.map(|entry| {
-        let first = entry.first_subtotal();
-        let end = ends.get(&(&entry.key, first.author));
-        match end.filter(|(n, _)| entry.kind == Kind::Counter && first.n <= *n) {
-            Some((_, ended)) => Entry {
-                value: counter::encode(amount(entry).unwrap_or(0).saturating_sub(*ended)).into(),
+        let own = amount(entry).unwrap_or(0);
+        let subtracted = match entry.revived() {
+            Some((last, first)) => (revivals.get(&(&entry.key, first)) != Some(&(last, entry.dot))).then_some(own),
+            None => {
+                let first = entry.first_subtotal();
+                let end = ends.get(&(&entry.key, first.author));
+                end.filter(|(n, _)| entry.is_subtotal() && first.n <= *n)
+                    .map(|(_, ended)| *ended)
+            }
+        };
+        match subtracted {
+            Some(subtracted) => Entry {
+                value: counter::encode(own.saturating_sub(subtracted)).into(),
                 ..entry.clone()
             },
             None => entry.clone(),
         }
+    }))
+}
+
+/// Returns one revival for each run of subtotals among counters whose ends are subtracted.
+pub(crate) fn revivals_of<'a>(counters: impl Iterator<Item = &'a Entry>) -> Vec<Entry> {
+    let mut runs = OrderedMap::<Dot, (Dot, &Entry, counter::Sum)>::new();
+    for entry in counters {
+        let (last, first) = entry.revived().unwrap_or_else(|| (entry.dot, entry.first_subtotal()));
+        let (latest, _, sum) = runs.entry(first).or_insert((last, entry, counter::Sum::default()));
+        *latest = last.max(*latest);
+        sum.add_stored(&entry.value);
+    }
+    Vec::from_iter(runs.into_iter().map(|(first, (last, entry, sum))| Entry {
+        value: counter::encode(sum.get()).into(),
+        removes: [last, last, first].into_iter().collect(),
+        ..entry.clone()
     }))
 }

@@ -27,7 +27,7 @@ mod succession;
 mod vector;
 
 pub use context::Context;
-pub(crate) use count_end::{END_EXPIRY, subtract_ends};
+pub(crate) use count_end::{END_EXPIRY, revivals_of, subtract_ends};
 pub use entry::{Entry, EntryRef};
 pub use equivocation::{Equivocation, Evidence};
 pub(crate) use event::is_update;

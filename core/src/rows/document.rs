@@ -16,6 +16,9 @@ const HASH_BYTES: usize = 12;
 /// Ends the id of a scrubbed update.
 const SCRUB_SUFFIX: &str = ".";
 
+/// Ends the id of an update that has replaced others.
+const COMPACTION_SUFFIX: &str = "+";
+
 /// The updates of one field.
 #[derive(Clone, Debug)]
 pub struct Document {
@@ -76,6 +79,16 @@ pub(crate) fn update_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
 /// document alive.
 pub(crate) fn scrub_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
     row.update(field, &(short_hash(update) + SCRUB_SUFFIX))
+}
+
+/// Returns the key of an update that replaces others. It tells their removal from a delete.
+pub(crate) fn compaction_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
+    row.update(field, &(short_hash(update) + COMPACTION_SUFFIX))
+}
+
+/// Returns whether the key of an update is a [`compaction_key`] or a [`scrub_key`].
+pub(crate) fn is_compaction(key: &str) -> bool {
+    key.ends_with(COMPACTION_SUFFIX) || is_scrub(key)
 }
 
 /// Returns whether the key of an update is a [`scrub_key`].

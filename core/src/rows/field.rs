@@ -372,9 +372,18 @@ impl<'a> Field<'a> {
         };
         let whole = wholes.iter().find(|one| Item::of(one.value) == Some(kind));
         let container = self.containers(kind, whole.map_or(&[], core::slice::from_ref))?.pop();
+        let rest = if kind == Item::Property && whole.is_none() {
+            self.rest()
+        } else {
+            Vec::new()
+        };
         let mut items = Vec::new();
         for (name, register) in self.items(kind, container.as_ref()) {
-            items.push((name, register.values()?));
+            // The removal of the object leaves reminders, which remove no property of a rest.
+            let is_of_rest = || rest.binary_search_by(|(other, _)| other[..].cmp(&name)).is_ok();
+            if !(register.entries.iter().all(|entry| is_of_pin(entry)) && is_of_rest()) {
+                items.push((name, register.values()?));
+            }
         }
         // Markers and traces alone change a whole value, and show the start of a missing field.
         let has_items = !items.is_empty() || kind == Item::Element && self.removals().next().is_some();
@@ -383,8 +392,8 @@ impl<'a> Field<'a> {
             return Ok(Vec::new());
         }
         let mut kept = container.map_or_default(|container| container.items);
-        if kind == Item::Property && whole.is_none() && items.iter().any(|(_, values)| !values.is_empty()) {
-            kept.splice(..0, self.rest());
+        if !rest.is_empty() && items.iter().any(|(_, values)| !values.is_empty()) {
+            kept.splice(..0, rest);
             kept.sort_by_key(|(name, _)| *name);
             kept.dedup_by_key(|(name, _)| *name);
         } else if whole.is_some_and(|whole| whole.origin.is_some()) {

@@ -34,7 +34,7 @@ mod version;
 
 pub(crate) use dead::{Split, spells_removed_element, split_dead};
 pub use document::{Document, DocumentVersion};
-pub(crate) use document::{documents_in, is_scrub, scrub_key, update_key, updates_in};
+pub(crate) use document::{compaction_key, documents_in, is_compaction, is_scrub, scrub_key, update_key, updates_in};
 pub(crate) use ended_counts::{delete_marker_key, has_no_count, is_delete_marker, is_of_ended_count};
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
 pub(crate) use entries::{entries_of, folded_entries, live_entries, rank_order, siblings_in, stored_size};

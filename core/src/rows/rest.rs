@@ -18,7 +18,7 @@ use crate::{
 
 impl<'a> Field<'a> {
     /// Returns the properties of all rests, sorted. Of concurrent ones, the latest counts.
-    pub(super) fn rest(&self) -> Vec<Pair<'a>> {
+    pub(crate) fn rest(&self) -> Vec<Pair<'a>> {
         let rests = self
             .entries_of(Part::Rest)
             .filter_map(|entry| cbor::pairs(entry.value.loaded()?));

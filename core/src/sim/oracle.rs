@@ -351,7 +351,7 @@ impl Oracle {
             replica
                 .store()
                 .live_siblings(key)
-                .any(|entry| entry.expires == Some(END_EXPIRY))
+                .any(|entry| entry.expires == Some(END_EXPIRY) || entry.removes.len() > 2)
         };
         for (key, (sum, alone)) in keys.into_iter().filter(|(key, _)| !has_ends(key)) {
             // A single subtotal is shown as it is. Only a hostile one exceeds the range.

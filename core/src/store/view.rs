@@ -269,7 +269,7 @@ impl Store {
             .filter(|entry| entry.kind == Kind::Counter);
         let first = &counters.next()?.value;
         let live = self.chain(key).filter(|slot| self.slots[*slot].is_visible(after_step));
-        if live.clone().any(|slot| self.is_end(slot)) {
+        if live.clone().any(|slot| self.is_end(slot) || self.may_be_revival(slot)) {
             let live = Vec::from_iter(live.map(|slot| Entry::from(self.entry(slot))));
             return counter::sum(&subtract_ends(live.iter())).map(|sum| counter::encode(sum).into());
         }
@@ -284,6 +284,11 @@ impl Store {
             sum.add_stored(value);
         }
         Some(counter::encode(sum.get()).into())
+    }
+
+    fn may_be_revival(&self, slot: Slot) -> bool {
+        let entry = &self.slots[slot];
+        self.removals.dots(entry.dot(), entry.removes).nth(2).is_some()
     }
 
     fn shown_slots(&self, key: KeyNumber, after_step: bool) -> impl Iterator<Item = &EntrySlot> + Clone {

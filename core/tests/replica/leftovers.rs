@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use gossipstore_core::{
     causality::counter,
-    replica::{Command, FieldChange, FieldOperation, Kept, Operation, Restore, RowAction, Seen, Write, WriteBatch},
+    replica::{
+        Command, FieldChange, FieldOperation, Kept, Key, NewRow, Operation, Restore, RowAction, Seen, Value, Write,
+        WriteBatch,
+    },
     rows::{Document, RowVersion, Sweep},
     testing::reopen,
 };
@@ -66,6 +69,69 @@ fn a_restore_that_lacks_a_counter_ends_only_the_increments_that_it_has_seen() {
     meet(&mut ada, &mut ben);
     assert_eq!(count(&ada), Some(1));
     assert_eq!(values_of(&read(&ada, "r").unwrap(), "f"), [1.into()]);
+}
+
+#[test]
+fn a_count_returns_once_if_two_replicas_delete_its_key_and_undo_that() {
+    for (meets_between, later) in [(false, 0), (true, 0), (false, 1), (true, 1)] {
+        let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
+        write(&mut ben, [add(500)]);
+        meet(&mut ada, &mut ben);
+        write(&mut ben, [add(later)]);
+        let [of_ada, of_ben] = [&mut ada, &mut ben].map(|driver| write(driver, [Operation::Key(stored::delete(KEY))]));
+        write(&mut ada, [of_ada]);
+        if meets_between {
+            meet(&mut ada, &mut ben);
+        }
+        write(&mut ben, [of_ben, add(20)]);
+        meet(&mut ada, &mut ben);
+        assert_eq!([count(&ada), count(&ben)], [Some(520 + later); 2]);
+    }
+}
+
+#[test]
+fn a_seed_gives_way_to_a_plain_insert_after_a_count_has_ended() {
+    let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
+    write(&mut ben, [increment(500)]);
+    meet(&mut ada, &mut ben);
+    write(&mut ada, [delete("r")]);
+    meet(&mut ada, &mut ben);
+    write(&mut ada, [plain_insert(&object([("f", 70.into())]), Vec::new())]);
+    write(&mut ben, [insert("r", &object([("f", 0.into())]))]);
+    meet(&mut ada, &mut ben);
+    assert_eq!(values_of(&read(&ada, "r").unwrap(), "f"), [70.into()]);
+}
+
+#[test]
+fn a_property_of_a_rest_can_be_removed() {
+    let [mut ada, mut ben] = with_row(&object([("f", object([("p", 1.into()), ("q", 1.into())]))]));
+    write(
+        &mut ada,
+        [update(
+            "r",
+            "f",
+            FieldOperation::Merge(encode(&object([("q", 2.into())]))),
+        )],
+    );
+    write(&mut ben, [update("r", "f", FieldOperation::Set(UNDEFINED.into()))]);
+    meet(&mut ada, &mut ben);
+    write(
+        &mut ben,
+        [update("r", "f", FieldOperation::Assign(b"\xa1\x61p\xf7"[..].into()))],
+    );
+    assert_eq!(values_of(&read(&ben, "r").unwrap(), "f"), [object([("q", 2.into())])]);
+}
+
+#[test]
+fn a_given_document_replaces_the_edits_of_a_deleted_row() {
+    let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
+    write(&mut ada, [delete("r")]);
+    write(&mut ben, [append("r", b"edit", None)]);
+    meet(&mut ada, &mut ben);
+    let updates = vec![("body".into(), b"new"[..].into())];
+    write(&mut ada, [plain_insert(&object([("f", 0.into())]), updates)]);
+    meet(&mut ada, &mut ben);
+    assert_eq!(Document::read(ben.replica.store(), &key("r"), "body").updates.len(), 1);
 }
 
 #[test]
@@ -300,6 +366,15 @@ fn add(amount: i64) -> Operation {
         key: KEY.into(),
         amount,
     })
+}
+
+fn plain_insert(fields: &Cbor, updates: Vec<(Key, Value)>) -> Operation {
+    let new = NewRow {
+        fields: encode(fields),
+        updates,
+        if_missing: false,
+    };
+    Operation::Row(key("r"), RowAction::Insert(new))
 }
 
 fn count(driver: &Driver) -> Option<i64> {

@@ -7,7 +7,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use crate::{
-    causality::{Entry, StoredValue, Value, ValueRef, VersionVector},
+    causality::{Entry, StoredValue, Value, ValueRef, VersionVector, is_update},
     replica::{Event, Operation, Output, Replica, WriteBatch, write::pending_command::CommandKind},
     rows::{self, RowKey},
     store::Batch,
@@ -59,12 +59,17 @@ impl Replica {
         changed.extend(removed.iter().filter_map(|entry| Some((RowKey::of(&entry.key)?, true))));
         changed.sort_unstable();
         changed.dedup_by(|later, earlier| later.0 == earlier.0);
+        let compactions = batch
+            .entries
+            .iter()
+            .filter(|entry| is_update(&entry.key) && rows::is_compaction(&entry.key));
+        let mut compacted = Vec::from_iter(compactions.filter_map(|entry| RowKey::of(&entry.key)));
+        compacted.sort_unstable();
         for (row, has_kept_head) in changed {
             let live = rows::live_entries(&self.store, &row);
             let updates = || live.iter().filter(|entry| row.update_of(&entry.key).is_some());
-            let is_new = |entry: &Entry| batch.entries.iter().any(|added| added.dot == entry.dot);
-            // Updates of a row that has kept its head were replaced, and not deleted.
-            if has_kept_head && (row.exists(&live) || updates().any(is_new)) {
+            // A compaction removes updates, too. A delete may have seen none of the heads here.
+            if has_kept_head && compacted.binary_search(&row).is_ok() {
                 continue;
             }
             let own = || updates().filter(|entry| self.store.own_authors().contains(&entry.dot.author));

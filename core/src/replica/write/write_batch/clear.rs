@@ -28,9 +28,10 @@ impl Clearing {
         }
         let mut seen = Vec::new();
         for entry in store.live_siblings(key).filter(|entry| writer.could_see(&entry.dot)) {
-            match entry.kind {
-                Kind::Counter if !writer.has_written(&entry.dot) && plan.events.len() + 1 < TXN_EVENTS_MAX => {
-                    plan.events.push_back(PlannedEvent::Put(Entry::from(entry).to_end()));
+            let subtotal = (entry.kind == Kind::Counter).then(|| Entry::from(entry.clone()));
+            match subtotal.filter(Entry::is_subtotal) {
+                Some(subtotal) if !writer.has_written(&entry.dot) && plan.events.len() + 1 < TXN_EVENTS_MAX => {
+                    plan.events.push_back(PlannedEvent::Put(subtotal.to_end()));
                 }
                 // An earlier end stays, because its subtotal may have been continued.
                 _ if entry.expires == Some(END_EXPIRY) => {}

@@ -114,6 +114,8 @@ impl Changes {
             // The draft takes the author of the original from it.
             dot: entry.dot,
             expires: entry.expires,
+            kind: entry.kind,
+            removes: entry.revived().map_or_default(|_| entry.removes.clone()),
             ..unwritten_entry(entry.key.clone(), entry.value.clone(), entry.hlc)
         }));
     }

@@ -281,6 +281,7 @@ impl FieldWriter<'_> {
             containers.retain(|_| !is_missing);
         }
         let puts_before = changes.puts().len();
+        let rest = self.field.rest();
         let mut traces = 0;
         for (name, value) in items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
@@ -324,6 +325,7 @@ impl FieldWriter<'_> {
                 containers
                     .as_ref()
                     .map_or(true, |all| all.iter().any(|one| one.had(name)))
+                    || rest.binary_search_by_key(&name, |(other, _)| other).is_ok()
             };
             if value != UNDEFINED || is_missing || was_removed || may_be_embedded() || self.field.is_seeded(name) {
                 put_once(keys, value, changes);

@@ -120,7 +120,7 @@ pub(super) fn add(
     writer: &Writer<'_>,
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
-    let is_own = |entry: &&Entry| entry.kind == Kind::Counter && (is_new(entry) || entry.dot.author == writer.author);
+    let is_own = |entry: &&Entry| entry.is_subtotal() && (is_new(entry) || entry.dot.author == writer.author);
     let own = siblings.iter().filter(is_own);
     let mut subtotals = own.clone().filter_map(|entry| counter::decode(entry.value.loaded()?));
     let overflow = || CommandError::CounterOverflow { key: key.clone() };
@@ -144,7 +144,7 @@ pub(super) fn add(
 
 /// Returns the count in the draft of a plain key, if it has subtotals.
 pub(super) fn count(draft: &Draft) -> Option<i64> {
-    match draft.hidden.is_empty() {
+    match draft.hidden.is_empty() && draft.entries.iter().all(|entry| entry.revived().is_none()) {
         true => counter::sum(&draft.entries),
         false => counter::sum(&subtract_ends(draft.entries.iter().chain(&draft.hidden))),
     }
@@ -152,7 +152,7 @@ pub(super) fn count(draft: &Draft) -> Option<i64> {
 
 /// Ends the removed subtotals of other replicas, and drops the ends that nothing depends on.
 pub(super) fn finish(draft: &mut Draft, writer: &Writer<'_>) {
-    let is_foreign = |entry: &&Entry| entry.kind == Kind::Counter && !writer.owns(entry);
+    let is_foreign = |entry: &&Entry| entry.is_subtotal() && !writer.owns(entry);
     let removed = Vec::from_iter(draft.removed.iter().filter(is_foreign));
     if removed.is_empty() && (draft.hidden.is_empty() || draft.added().next().is_none()) {
         return;
@@ -160,7 +160,7 @@ pub(super) fn finish(draft: &mut Draft, writer: &Writer<'_>) {
     let mut changes = Changes::default();
     removed.iter().for_each(|subtotal| changes.put_entry(subtotal.to_end()));
     let ended = OrderedSet::from_iter(removed.iter().map(|entry| entry.dot.author));
-    let counters = draft.entries.iter().filter(|entry| entry.kind == Kind::Counter);
+    let counters = draft.entries.iter().filter(|entry| entry.is_subtotal());
     let firsts = OrderedMap::from_iter(counters.map(Entry::first_subtotal).map(|first| (first.author, first.n)));
     let is_needless = |dot: Dot| match firsts.get(&dot.author) {
         Some(first) => *first > dot.n,

@@ -165,7 +165,15 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
         }
     }
     for (field, update) in &new.updates {
-        put_update(draft, row, field, update, &mut changes)?;
+        // The edits of the deleted row would merge with the given text.
+        let edits = leftovers
+            .get(field)
+            .entries
+            .iter()
+            .filter(|entry| row.update_of(&entry.key).is_some());
+        changes.remove(edits.filter(|entry| !new.if_missing && writer.could_see(&entry.dot)));
+        check_name(row, field)?;
+        put_update(draft, rows::update_key(row, field, update), update, &mut changes)?;
     }
     let tag = match new.if_missing && !initial.is_empty() {
         true => rows::SEED_TAG,
@@ -187,8 +195,10 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
 
 /// Returns whether the entries that a delete has left in a field would change an initial value.
 fn overrides(leftover: &Field<'_>, value: &[u8], is_replaced: impl Fn(&Entry) -> bool) -> bool {
+    let is_ended = leftover.whole.entries.iter().all(|entry| rows::is_delete_marker(entry))
+        && leftover.total() == Some(leftover.removed_total());
     leftover.entries.iter().any(|entry| match leftover.part(entry) {
-        Part::Subtotal => rows::integer_of(value).is_some(),
+        Part::Subtotal => rows::integer_of(value).is_some() && !is_ended,
         part => (part == Part::Whole || part.is_of_items()) && !is_replaced(entry) && !rows::is_delete_marker(entry),
     })
 }
@@ -256,14 +266,15 @@ fn append(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), Co
     let stored = |id: &Key| draft.siblings(&row.update(&edit.field, id));
     let mut changes = Changes::default();
     // A compaction of updates that were deleted meanwhile would bring them back.
-    let update = match &edit.compaction {
+    let (key, update) = match &edit.compaction {
         Some(Compaction { merged, replaces }) if replaces.iter().all(|id| !stored(id).is_empty()) => {
             changes.remove(replaces.iter().flat_map(stored));
-            merged
+            (rows::compaction_key(row, &edit.field, merged), merged)
         }
-        _ => &edit.update,
+        _ => (rows::update_key(row, &edit.field, &edit.update), &edit.update),
     };
-    put_update(draft, row, &edit.field, update, &mut changes)?;
+    check_name(row, &edit.field)?;
+    put_update(draft, key, update, &mut changes)?;
     commit(draft, changes)
 }
 
@@ -289,18 +300,10 @@ fn scrub(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), Com
     commit(draft, changes)
 }
 
-fn put_update(
-    draft: &Draft,
-    row: &RowKey,
-    field: &str,
-    update: &[u8],
-    changes: &mut Changes,
-) -> Result<(), CommandError> {
-    check_name(row, field)?;
+fn put_update(draft: &Draft, key: Key, update: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
     if update.len() > ROW_BYTES_MAX {
         return Err(CommandError::RowTooLarge { bytes: update.len() });
     }
-    let key = rows::update_key(row, field, update);
     changes.remove(draft.siblings(&key));
     changes.put(key, update);
     Ok(())

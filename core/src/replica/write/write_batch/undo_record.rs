@@ -8,7 +8,7 @@
 //! or hash flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
 //!          4 an expiry follows, 8 the value follows instead of its hash;
 //!          16 the value has only the embedded values that the batch has replaced;
-//!          32 the value is the count of a plain key, before or after the batch
+//!          32 a counter of a plain key: dots follow in place of the member
 //! ```
 //!
 //! A removed entry has the member that has written it.
@@ -21,7 +21,7 @@ use super::{
     key_write,
 };
 use crate::{
-    causality::{Entry, Key, Kind, StoredValue, counter, is_reserved},
+    causality::{Entry, Key, Kind, StoredValue, counter, is_reserved, revivals_of},
     id::{AuthorId, ContentHash, Dot, MemberId},
     limits::{EXPIRY_MAX, KEY_BYTES_MAX, UNDO_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::{OrderedMap, OrderedSet},
@@ -62,7 +62,8 @@ pub(super) type Differences = OrderedMap<Key, Difference>;
 #[derive(Default)]
 pub(super) struct Record {
     pub(super) rows: OrderedMap<RowKey, Differences>,
-    /// For a counter, a difference has its counts before and after the batch, and no subtotals.
+    /// For a counter, a difference has the revivals that are `removed` or `added`, the increments
+    /// that are `added`, the count before the batch as `kept`, and the count after it as `latest`.
     pub(super) keys: OrderedMap<Key, Difference>,
 }
 
@@ -130,11 +131,39 @@ impl Recorder {
         for (entry, role) in all.filter(|(entry, _)| entry.kind == Kind::Value) {
             self.write(entry, role);
         }
-        let after = key_write::count(draft).map(|count| counter::encode(count).into());
-        for (count, role) in [(store.sum(&draft.unit), REMOVED), (after, ADDED)] {
-            if let Some(count) = count {
+        let counted = store.counted_siblings(&draft.unit);
+        let own = draft.added().find(|entry| entry.is_subtotal());
+        let continued = own.and_then(|own| {
+            draft
+                .removed
+                .iter()
+                .find(|entry| own.removes.first() == Some(&entry.dot))
+        });
+        let removed = OrderedSet::from_iter(draft.removed.iter().map(|entry| entry.dot));
+        let ended = counted.iter().filter(|entry| {
+            entry.kind == Kind::Counter
+                && removed.contains(&entry.dot)
+                && continued.is_none_or(|last| last.dot != entry.dot)
+        });
+        for revival in revivals_of(ended) {
+            self.write(&revival, REMOVED | COUNT);
+        }
+        for revival in draft.added().filter(|entry| entry.revived().is_some()) {
+            self.write(revival, ADDED | COUNT);
+        }
+        let amount = |entry: &Entry| counter::sum(core::slice::from_ref(entry)).unwrap_or(0);
+        let counts = [
+            (
+                own.map(|own| amount(own).saturating_sub(continued.map_or(0, amount))),
+                ADDED,
+            ),
+            (counter::sum(&counted), KEPT),
+            (key_write::count(draft), LATEST),
+        ];
+        for (count, role) in counts {
+            if let Some(count) = count.map(counter::encode) {
                 self.write(
-                    &unwritten_entry(draft.unit.clone(), count, Hlc::default()),
+                    &unwritten_entry(draft.unit.clone(), count.into(), Hlc::default()),
                     role | COUNT,
                 );
             }
@@ -164,6 +193,12 @@ impl Recorder {
         entry.expires.iter().for_each(|at| out.varint(at.0));
         if role == REMOVED {
             out.put(&member.0);
+        } else if role & COUNT != 0 {
+            out.varint(entry.removes.len() as u64);
+            for dot in &entry.removes {
+                out.put(&dot.author.0);
+                out.varint(dot.n);
+            }
         }
         out.varint(value.as_ref().map_or(entry.value.len(), |value| value.len()) as u64);
         match value {
@@ -205,6 +240,13 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
     let member = (flags & !(EXPIRES | VALUE) == REMOVED)
         .then(|| reader.array())
         .transpose()?;
+    let dots = if flags & COUNT == 0 {
+        0
+    } else {
+        reader.length("revived dots", 3)?
+    };
+    let removes = (0..dots).map(|_| Ok(Dot::new(AuthorId(reader.array()?), reader.varint()?)));
+    let removes = removes.collect::<Result<_, DecodeError>>()?;
     let length = reader.length("value", VALUE_BYTES_MAX)?;
     let value = match flags & VALUE {
         0 => StoredValue::evicted(ContentHash(reader.array()?), length as u32),
@@ -213,6 +255,7 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
     let entry = Entry {
         dot: Dot::new(AuthorId([0; 16]).with_member(MemberId(member.unwrap_or_default())), 0),
         kind: if flags & COUNT == 0 { Kind::Value } else { Kind::Counter },
+        removes,
         expires: expires.map(|at| Timestamp(at).min(EXPIRY_MAX)),
         ..unwritten_entry(key, value, hlc)
     };
