@@ -38,6 +38,7 @@ const HASHES: Record<number, string> = {
   41: 'ae8e3c3d4649e248',
   42: '11108c4e3d34d407',
   43: '11108c4e3d34d407',
+  44: '7917d212683e8246',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */
