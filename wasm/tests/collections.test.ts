@@ -2,7 +2,7 @@
 import { add, assign, increment, type Row, remove } from '@gossipstore/core';
 import { describe, expect, it, vi } from 'vitest';
 import { type Card, card, engineOf, fieldsOf, person, siblings, skipTime, two } from './cards.js';
-import { collect, errorsOf, failure, imported, lastingStorage, meet, member } from './store.js';
+import { collect, failure, imported, lastingStorage, meet, member } from './store.js';
 
 describe('concurrent changes', () => {
   it('of different fields, counters, sets and objects all stay', async () => {

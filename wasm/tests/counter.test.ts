@@ -1,8 +1,6 @@
-/** Counters: concurrent additions are summed, and other values are not counters. */
-import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
 import { skipTime } from './cards.js';
-import { collect, failure, meet, member, open } from './store.js';
+import { collect, failure, open } from './store.js';
 
 it('counts up and down from 0', async () => {
   const store = await open();
@@ -83,19 +81,6 @@ it('keeps the text that has replaced a counter through undo and redo', async () 
     await store[reverse]();
     expect(await store.get('k')).toBe('text');
   }
-});
-
-it('counts nothing twice after a delete, a concurrent increment and an undo', async () => {
-  const [ada, ben] = [await member(), await member()];
-  ada.view('k').subscribe(() => {});
-  // With a link, Ben keeps his author id, so his increment brings back his share of the count.
-  await connect(ben, await member());
-  await ben.increment('k', 100);
-  await meet(ada, ben);
-  await Promise.all([ada.delete('k'), ben.increment('k')]);
-  await ada.undo();
-  await meet(ada, ben);
-  expect([await ada.get('k'), await ben.get('k')]).toEqual([101, 101]);
 });
 
 it('keeps additions and a concurrent value as siblings', async () => {

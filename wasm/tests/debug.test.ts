@@ -67,7 +67,7 @@ it('replaces the published engine, and logs what it does without the values', as
 it('shows the message, the place and the functions of a panic in the console', async () => {
   const { page, lines } = await visit('debug.js', 'index.js');
   const { code, message } = await page.evaluate(causePanic);
-  const panic = /panicked at \S+\.rs:\d+:\d+:\nfound negative timestamp/;
+  const panic = /panicked at \S+\.rs:\d+:\d+:\sfound negative timestamp/;
   await expect.poll(() => lines.find((line) => /^error: .*panicked/.test(line))).toMatch(panic);
   expect(lines.join('\n')).toMatch(/at .*gossipstore_net.*::runtime::environment::/);
   expect([code, message]).toEqual(['Internal', expect.stringMatching(panic)]);

@@ -10,14 +10,14 @@ import { failure, meet, member, open, temporaryFolder } from './store.js';
 
 const SECRET = 'door code 4711';
 
-const notesOf = (store: GossipStore) => store.collection('notes');
+const notesOf = (store: GossipStore) => store.collection<Record<string, unknown>>('notes');
 
-const CASES = [
+const CASES: [string, object, Record<string, unknown>][] = [
   ['a removed initial value', { note: SECRET }, { note: undefined }],
   ['a replaced initial value', { note: SECRET }, { note: 'none' }],
   ['a removed property', { door: { code: SECRET, floor: 2 } }, { door: assign({ code: undefined }) }],
   ['a removed element', { tags: new Set([SECRET, 'home']) }, { tags: remove(SECRET) }],
-] as const;
+];
 
 /** Backups and folders compress only longer texts. */
 const hasSecret = async (backup: Blob) => Buffer.from(await backup.arrayBuffer()).includes(SECRET);

@@ -50,7 +50,9 @@ async function share(page: Page, relay: Relay, options?: OpenOptions): Promise<G
 function failToStore(page: Page) {
   return page.evaluate(() => {
     const { documents } = (stores.list as unknown as { internals: Internals }).internals;
-    return documents.sourceOf({ collection: 'notes', id: 'r', field: 'body' }).addUnsaved(async () => {}).published;
+    return documents
+      .sourceOf({ collection: 'notes', id: 'r', field: 'body' }, undefined as never)
+      .addUnsaved(async () => {}).published;
   });
 }
 

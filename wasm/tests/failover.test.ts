@@ -242,7 +242,7 @@ it.each(['arrive late', 'never arrive'])('keeps the refusals of writes whose ans
         this.addEventListener('message', (event) => {
           if (!held || !('number' in event.data)) return receive(event);
           held.push(() => receive(event));
-          if (event.data.reply?.failures) onStored();
+          if (JSON.stringify(event.data.reply?.failures ?? []).includes('RowExists')) onStored();
         });
       },
     });

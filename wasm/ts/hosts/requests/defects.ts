@@ -39,7 +39,7 @@ export function unlessDefect<T>(promise: Promise<T>): Promise<T> {
  */
 export function reportDefect(reason: string): Failure {
   if (!defect) {
-    const message = `the engine stopped because of a defect in GossipStore; reload the page, and please report this: ${reason}`;
+    const message = `the engine stopped because of a defect in GossipStore; reload the page, and please report this: ${reason.replaceAll('\n', ' ')}`;
     defect = { code: 'Internal', message };
     for (const listener of listeners) listener(defect);
     listeners.clear();
