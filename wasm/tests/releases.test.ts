@@ -4,7 +4,7 @@
  */
 import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gunzipSync } from 'node:zlib';
+import { gunzipSync, inflateRawSync } from 'node:zlib';
 import { add, assign, increment } from '@gossipstore/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { presentFormats } from '../../scripts/format-versions.ts';
@@ -29,6 +29,18 @@ function useRelayOf(folder: string) {
     await relay.start();
   });
   afterEach(() => relay.destroy());
+}
+
+/** Returns a backup with the text of each compressed chunk that begins near its start. */
+function inflated(backup: Buffer): Buffer {
+  const texts = Array.from({ length: 1_000 }, (_, at) => {
+    try {
+      return inflateRawSync(backup.subarray(at));
+    } catch {
+      return Buffer.of();
+    }
+  });
+  return Buffer.concat([backup, ...texts]);
 }
 
 describe.runIf(process.env.GOSSIPSTORE_RECORD_RELEASE)('records', { timeout: 180_000 }, () => {
@@ -101,6 +113,17 @@ describe.each(readdirSync(RELEASES))('the sample of %s', (release) => {
     const store = await sample.open({ relays: [], storage: 'memory' });
     await store.import(readFileSync(path('sample.backup')));
     await expectContentsAndClose(store);
+  });
+
+  it('leaves the replaced first values of its rows out of the next backup', async () => {
+    await using store = await sample.open({ relays: [], storage: 'memory' });
+    await store.import(readFileSync(path('sample.backup')));
+    const exported = async () => inflated(Buffer.from(await (await store.export()).arrayBuffer()));
+    // In the first release it is one of the titles in conflict.
+    expect((await exported()).includes('Lisbon')).toBe(release === '9de12669');
+    expect(await sample.read(store)).toEqual(contents);
+    await store.collection('notes').update('trip', { title: 'Braga' });
+    expect([(await exported()).includes('Lisbon'), (await exported()).includes('Braga')]).toEqual([false, true]);
   });
 
   it('removes deleted text from a document that it has written', async () => {
