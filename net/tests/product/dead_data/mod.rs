@@ -87,7 +87,7 @@ impl World {
             let device = world.random.below(writers);
             let done = if step % 20 == 0 {
                 let is_public = world.random.chance(30);
-                let uses = Some(1).filter(|_| !is_public && world.random.chance(50));
+                let uses = (!is_public && world.random.chance(50)).then_some(1);
                 let options = InviteOptions {
                     is_public,
                     uses,

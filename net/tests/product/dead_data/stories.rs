@@ -154,7 +154,7 @@ fn an_invitation_uploads_the_store_once_and_only_after_data_has_died() {
 
 fn insert(world: &mut World, id: usize) -> Operation {
     // Noise keeps the store from being compressed to nothing.
-    let noise = noise(&id.to_string(), 20)[..].into();
+    let noise = noise(id.to_string(), 20)[..].into();
     let fields = encode(vec![("key".into(), noise), ("text".into(), world.writer.marker())]);
     let new = NewRow {
         if_missing: false,
