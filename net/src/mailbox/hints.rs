@@ -18,6 +18,10 @@ const THROTTLE: Duration = Duration::from_millis(500);
 /// work.
 const WAIT_TIME_MIN: Duration = Duration::from_secs(5);
 
+/// How many failures in a row are repeated without a backoff. The line repeats no request for
+/// hints, and a balancer may pass several of them to its dead servers.
+const QUICK_RETRIES: u32 = 3;
+
 /// The pause between two polls of a page that may not hold a connection. With the writer's
 /// debounce, a change still arrives within three seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(1_500);
@@ -34,6 +38,7 @@ const POLL_GAP_MAX: u64 = 10;
 pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
     let Route { store, line, .. } = &*route;
     let mut retry = Retry::default();
+    let mut quick_retries = 0;
     let mut has_failed = false;
     let mut known_at = store.now();
     let mut pause = DEBOUNCE;
@@ -68,7 +73,11 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
         let hints = answer.as_deref().and_then(Hints::decode);
         let has_waited = sent_at + WAIT_TIME_MIN <= store.now();
         match has_waited || hints.as_ref().is_some_and(|hints| *hints != Hints::default()) {
-            true => retry = Retry::default(),
+            true => {
+                retry = Retry::default();
+                quick_retries = 0;
+            }
+            false if answer.is_none() && quick_retries < QUICK_RETRIES => quick_retries += 1,
             false => retry.on_failed(
                 SyncError::foreign("", answer.map_or(0, |page| page.len())).pause_max(),
                 store,
