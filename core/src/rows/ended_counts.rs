@@ -19,8 +19,8 @@ const MARKER_DIGEST: &str = "\0\0.";
 /// The increments of a field that deletes have ended, each counted once.
 #[derive(Default)]
 pub(super) struct EndedCounts<'a> {
-    /// The latest basis of any delete for each subtotal that is still there.
-    ended: OrderedMap<Key, Subtotal>,
+    /// The latest basis of any delete for each subtotal that is still there, and its present total.
+    ended: OrderedMap<Key, (Subtotal, Total)>,
     /// All bases, by the timestamp and the digest of their value and the key of their subtotal.
     bases: OrderedMap<(Hlc, &'a str, Key), Subtotal>,
 }
@@ -37,9 +37,11 @@ impl<'a> EndedCounts<'a> {
                 continue;
             };
             let basis = Subtotal::decode(&entry.value);
-            if owners.contains(&(entry.hlc, digest.into())) && !siblings_in(field.entries, &key).is_empty() {
-                let latest = counts.ended.entry(key.clone()).or_default();
+            let present = siblings_in(field.entries, &key);
+            if owners.contains(&(entry.hlc, digest.into())) && !present.is_empty() {
+                let (latest, total) = counts.ended.entry(key.clone()).or_default();
                 *latest = basis.max(*latest);
+                *total = Subtotal::of(present).total;
             }
             counts.bases.insert((entry.hlc, digest, key), basis);
         }
@@ -48,11 +50,16 @@ impl<'a> EndedCounts<'a> {
 
     /// Returns those that a whole value or a marker has not subtracted itself.
     pub(super) fn beyond(&self, hlc: Hlc, stored: &[u8]) -> Total {
-        let further = self.ended.iter().map(|(key, ended)| {
+        let further = self.ended.iter().map(|(key, (ended, present))| {
             let digest = digest(stored);
             let bases: &OrderedMap<(Hlc, &str, Key), Subtotal> = &self.bases;
             let own = bases.get(&(hlc, &*digest, key.clone())).copied().unwrap_or_default();
-            own.max(*ended).total - own.total
+            // Increments that were undone since cannot be ended.
+            let left = |basis: Subtotal| match present.increments < basis.total.increments {
+                true => *present,
+                false => basis.total,
+            };
+            left(own.max(*ended)) - left(own)
         });
         further.fold(Total::default(), |sum, one| sum + one)
     }

@@ -48,8 +48,6 @@ pub(crate) struct Shortfall<'a> {
     owner: (Hlc, &'a str),
     /// Those that a concurrent undo or delete has taken away.
     total: Total,
-    /// The amount of those that were deleted.
-    deleted_amount: i128,
 }
 
 /// An object or a set that items apply to.
@@ -182,10 +180,10 @@ impl<'a> Field<'a> {
         most.unwrap_or_default()
     }
 
-    /// Returns the amount that deletes add to a whole value, given the [`Self::shortfalls`].
+    /// Returns the amount that deletes and undos add to a whole value, given the [`Self::shortfalls`].
     pub(crate) fn offset_of(&self, shortfalls: &[Shortfall<'_>], hlc: Hlc, value: &[u8]) -> i128 {
         let ended = EndedCounts::of(self.row, self).beyond(hlc, value);
-        Shortfall::of(shortfalls, hlc, value).deleted_amount - ended.amount
+        Shortfall::of(shortfalls, hlc, value).total.amount - ended.amount
     }
 
     /// Compares each basis with its subtotal, and returns the differences, the latest first.
@@ -196,8 +194,8 @@ impl<'a> Field<'a> {
             let Some((digest, key)) = self.row.split_basis(&entry.key) else {
                 continue;
             };
-            let present = siblings_in(self.entries, &key).first();
-            let present_total = present.map(|subtotal| Subtotal::decode(&subtotal.value).total);
+            let present = Some(siblings_in(self.entries, &key)).filter(|siblings| !siblings.is_empty());
+            let present_total = present.map(|siblings| Subtotal::of(siblings).total);
             let gone = Subtotal::decode(&entry.value).total - present_total.unwrap_or_default();
             // A subtotal counts once, also if two replicas have put back copies of its basis.
             let is_repeated = previous.replace((entry.hlc, &entry.key)) == Some((entry.hlc, &entry.key));
@@ -208,9 +206,6 @@ impl<'a> Field<'a> {
             let mut shortfall = shortfalls.pop_if(|last| last.owner == owner).unwrap_or_default();
             shortfall.owner = owner;
             shortfall.total = shortfall.total + gone;
-            if present.is_none() {
-                shortfall.deleted_amount += gone.amount;
-            }
             shortfalls.push(shortfall);
         }
         shortfalls

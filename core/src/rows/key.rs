@@ -21,7 +21,7 @@ use alloc::{borrow::Cow, string::String, vec::Vec};
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{cbor, digest, register::is_digest};
+use super::{Subtotal, cbor, digest, register::is_digest};
 use crate::{
     causality::{Entry, Key},
     id::{AuthorId, Dot},
@@ -122,11 +122,14 @@ impl RowKey {
     ///
     /// A new key has the number of the author's last event. Otherwise a subtotal that begins again
     /// after a delete would share its key with the earlier one, which an undo may bring back.
+    /// One with undos is not continued: new increments would hide those from a concurrent value.
     pub(crate) fn subtotal(&self, field: &str, last: Dot, entries: &[Entry]) -> Key {
         let prefix = self.below(field, "+", &Base64UrlUnpadded::encode_string(&last.author.0));
-        let next = entries.get(entries.partition_point(|entry| entry.key < prefix));
-        match next.filter(|entry| entry.key.starts_with(prefix.as_str())) {
-            Some(entry) => entry.key.clone(),
+        let own = &entries[entries.partition_point(|entry| entry.key < prefix)..];
+        let own = &own[..own.partition_point(|entry| entry.key.starts_with(prefix.as_str()))];
+        let mut keys = own.chunk_by(|one, other| one.key == other.key);
+        match keys.find(|siblings| !Subtotal::of(siblings).has_undos()) {
+            Some(siblings) => siblings[0].key.clone(),
             None => alloc::format!("{prefix}{}", last.n).into(),
         }
     }

@@ -61,6 +61,11 @@ impl Subtotal {
         Self { revision, total }
     }
 
+    /// Returns whether any of its increments was undone.
+    pub(super) fn has_undos(self) -> bool {
+        self.revision > self.total.increments
+    }
+
     /// Returns its numbers, as [`Self::from_numbers`] takes them.
     pub(super) fn numbers(self) -> [i64; 3] {
         [self.revision, self.total.increments, self.total.amount].map(|number| number as i64)

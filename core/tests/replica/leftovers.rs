@@ -90,6 +90,42 @@ fn a_count_returns_once_if_two_replicas_delete_its_key_and_undo_that() {
 }
 
 #[test]
+fn a_count_returns_once_if_two_replicas_restore_it() {
+    let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
+    write(&mut ben, [add(500)]);
+    meet(&mut ada, &mut ben);
+    let (batches, now) = (ada.batches.clone(), ada.now);
+    write(&mut ben, [add(20)]);
+    write(&mut ada, [add(300)]);
+    meet(&mut ada, &mut ben);
+    for driver in [&mut ada, &mut ben] {
+        let backup = reopen(config(9), now, batches.clone()).unwrap();
+        let batch = Restore::new(&driver.replica, backup, false).next_batch(&driver.replica);
+        execute(driver, batch.unwrap()).unwrap();
+    }
+    write(&mut ben, [add(1)]);
+    meet(&mut ada, &mut ben);
+    assert_eq!([count(&ada), count(&ben)], [Some(501); 2]);
+}
+
+#[test]
+fn a_reset_does_not_subtract_the_increments_that_were_undone_meanwhile() {
+    let reinsert = vec![delete("r"), plain_insert(&object([("f", 0.into())]), Vec::new())];
+    for reset in [vec![set("r", "f", 0)], reinsert] {
+        for later in [0, 1] {
+            let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
+            let undo = write(&mut ben, [increment(500)]);
+            meet(&mut ada, &mut ben);
+            write(&mut ada, reset.clone());
+            write(&mut ben, [undo]);
+            write(&mut ben, [increment(later)]);
+            meet(&mut ada, &mut ben);
+            assert_eq!(values_of(&read(&ada, "r").unwrap(), "f"), [later.into()]);
+        }
+    }
+}
+
+#[test]
 fn a_seed_gives_way_to_a_plain_insert_after_a_count_has_ended() {
     let [mut ada, mut ben] = with_row(&object([("f", 0.into())]));
     write(&mut ben, [increment(500)]);

@@ -8,9 +8,12 @@ use super::{
     key_write, pruning, row_delete,
 };
 use crate::{
-    causality::{Entry, Key, Kind, VersionVector, counter::sum, is_reserved, subtract_ends},
+    causality::{Entry, Key, Kind, VersionVector, counter::sum, is_reserved, revivals_of, subtract_ends},
     rows::{self, Part, Place, RowKey, siblings_in},
 };
+
+/// How many subtotals of one key a restore revives, so that they fit into a transaction.
+const REVIVALS_MAX: usize = 1_000;
 
 /// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`]. With `is_part`,
 /// other keys stay as they are.
@@ -117,22 +120,29 @@ fn rewrite_plain_key(
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
     let (key, present) = (&draft.unit, &draft.entries);
-    let (present_sum, wanted_sum) = (key_write::count(draft), sum(wanted));
-    // The author of a subtotal goes on counting from it, so a counter gets the difference.
+    // Revivals count once if two replicas restore. Those of another store would name unknown dots.
+    let mut revivals = revivals_of(wanted.iter().filter(|entry| entry.kind == Kind::Counter));
+    let is_known = |entry: &Entry| entry.removes.iter().all(|dot| writer.store.vector().covers(dot));
+    if revivals.len() > REVIVALS_MAX || !revivals.iter().all(is_known) {
+        revivals.clear();
+    }
+    // Without them the subtotals stay, and the counter gets the difference.
+    let count = sum(wanted).filter(|_| revivals.is_empty());
+    let mut difference = count.map(|count| count.saturating_sub(key_write::count(draft).unwrap_or(0)));
     changes.remove(
         present
             .iter()
-            .filter(|entry| entry.kind == Kind::Value || wanted_sum.is_none()),
+            .filter(|entry| entry.kind == Kind::Value || count.is_none()),
     );
-    let mut difference = wanted_sum.map(|sum| sum.saturating_sub(present_sum.unwrap_or(0)));
     // Backwards, because of entries with one timestamp the later one has the higher rank.
     for entry in wanted.iter().rev() {
         if entry.kind == Kind::Value {
             changes.put_as(key.clone(), entry.value.clone(), Kind::Value, entry.expires);
-        } else if is_first_counter(wanted, entry)
-            && let Some(amount) = difference.take()
-        {
-            key_write::add(present, key, amount, writer, changes)?;
+        } else if is_first_counter(wanted, entry) {
+            revivals.drain(..).for_each(|revival| changes.put_entry(revival));
+            if let Some(amount) = difference.take() {
+                key_write::add(present, key, amount, writer, changes)?;
+            }
         }
     }
     Ok(())
