@@ -180,7 +180,7 @@ impl<'a> Field<'a> {
         most.unwrap_or_default()
     }
 
-    /// Returns the amount that deletes and undos add to a whole value, given the [`Self::shortfalls`].
+    /// Returns the amount that deletes and undos add to a whole value, by its [`Self::shortfalls`].
     pub(crate) fn offset_of(&self, shortfalls: &[Shortfall<'_>], hlc: Hlc, value: &[u8]) -> i128 {
         let ended = EndedCounts::of(self.row, self).beyond(hlc, value);
         Shortfall::of(shortfalls, hlc, value).total.amount - ended.amount

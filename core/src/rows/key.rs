@@ -21,7 +21,7 @@ use alloc::{borrow::Cow, string::String, vec::Vec};
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{Subtotal, cbor, digest, register::is_digest};
+use super::{Subtotal, cbor, digest, digests::is_digest};
 use crate::{
     causality::{Entry, Key},
     id::{AuthorId, Dot},

@@ -9,6 +9,7 @@
 
 pub(crate) mod cbor;
 mod dead;
+mod digests;
 mod document;
 mod ended_counts;
 mod entries;
@@ -33,6 +34,7 @@ mod undone;
 mod version;
 
 pub(crate) use dead::{Split, spells_removed_element, split_dead};
+pub(crate) use digests::{DIGEST_BYTES_MAX, digest};
 pub use document::{Document, DocumentVersion};
 pub(crate) use document::{compaction_key, documents_in, is_compaction, is_scrub, scrub_key, update_key, updates_in};
 pub(crate) use ended_counts::{delete_marker_key, has_no_count, is_delete_marker, is_of_ended_count};
@@ -49,8 +51,7 @@ pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use query::{Column, Page, Query, Selection};
 pub(crate) use register::{
-    Candidate, DIGEST_BYTES_MAX, PIN, REMINDER, RENEWAL, Register, TRACE, digest, holds, is_inert, is_marker,
-    is_of_pin, outranks,
+    Candidate, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_inert, is_marker, is_of_pin, outranks,
 };
 pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};

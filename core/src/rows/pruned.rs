@@ -12,8 +12,9 @@ use alloc::{borrow::Cow, string::String, vec::Vec};
 use super::{
     Item, SEED_TAG,
     cbor::{self, Pair, UNDEFINED},
-    digest, items_of,
-    register::digest_of_hash,
+    digest,
+    digests::digest_of_hash,
+    items_of,
 };
 use crate::causality::{Entry, StoredValue};
 

@@ -2,10 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{
-    causal_view::{CausalView, is_read_with},
-    pruning::Successors,
-};
+use super::causal_view::{CausalView, is_read_with};
 use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue, Value},
     id::{AuthorId, Dot, MemberId},
@@ -167,6 +164,17 @@ pub(super) struct Draft {
     hlc: Hlc,
     /// How many entries the operations have added.
     added: u64,
+}
+
+/// The successors of a draft.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Successors {
+    /// Those in the store, sorted by key.
+    pub(super) stored: Vec<Entry>,
+    /// The entries that need a new one, because they have got values back.
+    pub(super) refilled: Vec<Dot>,
+    /// Whether all fields and values are pruned.
+    pub(super) is_swept: bool,
 }
 
 impl Draft {

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    draft::{Changes, Draft, Writer, is_new},
+    draft::{Changes, Draft, Successors, Writer, is_new},
     undo_record::Differences,
 };
 use crate::{
@@ -17,17 +17,6 @@ use crate::{
 /// The longest value that a write prunes in passing, in bytes. A longer one waits for a sweep.
 /// Otherwise the removal of each element would write and send the whole set.
 const IN_PASSING_BYTES_MAX: usize = 4 * 1024;
-
-/// The successors of a draft.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Successors {
-    /// Those in the store, sorted by key.
-    pub(super) stored: Vec<Entry>,
-    /// The entries that need a new one, because they have got values back.
-    refilled: Vec<Dot>,
-    /// Whether all fields and values are pruned.
-    is_swept: bool,
-}
 
 /// The result of [`finish`].
 #[derive(Default)]
