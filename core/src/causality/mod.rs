@@ -37,5 +37,5 @@ pub use hash::{TxnHasher, event_fingerprint};
 pub use small_list::{Dots, SmallList, Tips};
 pub(crate) use stored_value::first_occurrences;
 pub use stored_value::{ContentId, StoredValue, ValueRef, distinct};
-pub(crate) use succession::{HOLLOW, Succession};
+pub(crate) use succession::{HOLLOW, Succession, split_author};
 pub use vector::VersionVector;

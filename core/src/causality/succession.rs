@@ -26,6 +26,14 @@ const AUTHOR_CHARACTERS: usize = 22;
 /// By how many bytes the key of a successor may be longer than that of its predecessor.
 const KEY_GROWTH_MAX: usize = "\0\0s".len() + AUTHOR_CHARACTERS + u64::MAX.ilog10() as usize + 1;
 
+/// Splits a part of a key into the author at its start and the remaining text.
+pub(crate) fn split_author(name: &str) -> Option<(AuthorId, &str)> {
+    let (text, rest) = name.split_at_checked(AUTHOR_CHARACTERS)?;
+    let mut author = AuthorId([0; 16]);
+    Base64UrlUnpadded::decode(text, &mut author.0).ok()?;
+    Some((author, rest))
+}
+
 /// The meaning of the key of a successor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Succession<'a> {
@@ -42,9 +50,7 @@ impl<'a> Succession<'a> {
         let mut parts = key.strip_prefix('\0')?.splitn(4, '\0');
         let field = parts.nth(2)?;
         let name = parts.next()?.strip_prefix('s')?;
-        let (text, n) = name.split_at_checked(AUTHOR_CHARACTERS)?;
-        let mut author = AuthorId([0; 16]);
-        Base64UrlUnpadded::decode(text, &mut author.0).ok()?;
+        let (author, n) = split_author(name)?;
         let is_of_head = field.is_empty();
         Some(Self {
             dot: Dot::new(author, n.parse().ok()?),

@@ -50,8 +50,11 @@ impl<'a> EndedCounts<'a> {
 
     /// Returns those that a whole value or a marker has not subtracted itself.
     pub(super) fn beyond(&self, hlc: Hlc, stored: &[u8]) -> Total {
+        if self.ended.is_empty() {
+            return Total::default();
+        }
+        let digest = digest(stored);
         let further = self.ended.iter().map(|(key, (ended, present))| {
-            let digest = digest(stored);
             let bases: &OrderedMap<(Hlc, &str, Key), Subtotal> = &self.bases;
             let own = bases.get(&(hlc, &*digest, key.clone())).copied().unwrap_or_default();
             // Increments that were undone since cannot be ended.

@@ -23,7 +23,7 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::{Subtotal, cbor, digest, digests::is_digest};
 use crate::{
-    causality::{Entry, Key},
+    causality::{Entry, Key, split_author},
     id::{AuthorId, Dot},
 };
 
@@ -136,10 +136,9 @@ impl RowKey {
 
     /// Returns the author that counts under the key of a subtotal.
     pub(crate) fn counting_author(&self, subtotal: &str) -> Option<AuthorId> {
-        let name = subtotal.strip_prefix(self.below(self.field_of(subtotal)?, "+", "").as_str())?;
-        let mut author = AuthorId([0; 16]);
-        Base64UrlUnpadded::decode(name.get(..Base64UrlUnpadded::encoded_len(&author.0))?, &mut author.0).ok()?;
-        Some(author)
+        let name = subtotal.strip_prefix(self.0.as_str())?.strip_prefix('\0')?;
+        let name = name.strip_prefix(self.field_of(subtotal)?)?.strip_prefix("\0+")?;
+        Some(split_author(name)?.0)
     }
 
     /// Returns the key of a basis, given the key of the subtotal and the stored value.

@@ -1,6 +1,6 @@
 /**
- * Plans an update from the tab's knowledge of its row: whether it has to read first, which values
- * it replaces, and what views show meanwhile. Nothing here has a state or an effect.
+ * Pure functions that plan an update from the tab's knowledge of its row: the need to read first,
+ * the versions to replace, and the optimistic results for views.
  */
 import { encodeValue } from '../data/codec/codec.js';
 import { areEqual } from '../data/codec/equal.js';
@@ -18,7 +18,7 @@ export type UpdateMethod = 'update' | 'upsert';
 export interface Knowledge {
   /** The row that the results start from. Without one, there are none. */
   readonly shown?: RowCell | undefined;
-  /** The row whose values the caller has seen, and so replaces. */
+  /** The row as the caller has seen it. The update replaces these values. */
   readonly seen?: RowCell | undefined;
   /** The version at which a read has returned the row's conflicts. */
   readonly readVersion?: string | undefined;
@@ -26,13 +26,13 @@ export interface Knowledge {
 
 export interface Planned {
   readonly edits: readonly Edit[];
-  /** The edits for the engine, each with the version whose values it replaces. */
+  /** The edits for the engine, each with the version to replace. */
   readonly changes: EncodedChange[];
   /** The resulting values of the fields that differ from `shown`. */
   readonly results: readonly Result[];
 }
 
-/** With `guessThenRead`, views show the results, and the stored row decides what is written. */
+/** With `guessThenRead`, the results are optimistic, and the stored row decides the write. */
 export type UpdatePlan = { readonly route: 'readFirst' } | (Planned & { readonly route: 'send' | 'guessThenRead' });
 
 /**

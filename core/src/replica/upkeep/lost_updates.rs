@@ -66,12 +66,12 @@ impl Replica {
         let mut compacted = Vec::from_iter(compactions.filter_map(|entry| RowKey::of(&entry.key)));
         compacted.sort_unstable();
         for (row, has_kept_head) in changed {
-            let live = rows::live_entries(&self.store, &row);
-            let updates = || live.iter().filter(|entry| row.update_of(&entry.key).is_some());
             // A compaction removes updates, too. A delete may have seen none of the heads here.
             if has_kept_head && compacted.binary_search(&row).is_ok() {
                 continue;
             }
+            let live = rows::live_entries(&self.store, &row);
+            let updates = || live.iter().filter(|entry| row.update_of(&entry.key).is_some());
             let own = || updates().filter(|entry| self.store.own_authors().contains(&entry.dot.author));
             if !row.exists(&live) && updates().all(|entry| rows::is_scrub(&entry.key)) {
                 let is_noted =

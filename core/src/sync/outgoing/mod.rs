@@ -327,9 +327,10 @@ impl Outgoing {
                         // The value is sent as a hash, which must be computed.
                         budget.spend(live.value.len() / HASHED_BYTES_PER_UNIT);
                     }
-                    let is_key_known = !self.options.full_keys && live.removes.first().is_some_and(|dot| self.announced.covers(dot))
-// A revival names a dot that was removed before it.
-&& live.removes.first() != live.removes.get(1);
+                    // A revival names a dot that was removed before it.
+                    let is_key_known = !self.options.full_keys
+                        && live.removes.first().is_some_and(|dot| self.announced.covers(dot))
+                        && live.removes.first() != live.removes.get(1);
                     self.write_live(live, is_key_known, &mut event);
                 }
             } else if let Some(removes) = self.wants_record(dot.n > start).then(|| source.record(&dot)).flatten() {

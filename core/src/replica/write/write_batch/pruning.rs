@@ -21,13 +21,13 @@ const IN_PASSING_BYTES_MAX: usize = 4 * 1024;
 /// The result of [`finish`].
 #[derive(Default)]
 pub(super) struct Pruned {
-    /// The entries whose values the batch has replaced, each with only those. An undo needs them.
+    /// The replaced values, each in a copy of the entry that embedded it. An undo needs them.
     pub(super) dead: Vec<Entry>,
     /// The successors without which the draft would read differently.
     pub(super) required: Vec<Entry>,
     /// The successors that only drop dead values.
     pub(super) optional: Vec<Entry>,
-    /// The successors whose predecessors are gone.
+    /// The successors without a live predecessor.
     pub(super) orphans: Vec<Dot>,
 }
 

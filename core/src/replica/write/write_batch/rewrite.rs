@@ -112,7 +112,8 @@ pub(in crate::replica) fn is_later_update(row: &RowKey, key: &str, wanted: &[Ent
     row.update_of(key).is_some() && siblings_in(wanted, key).is_empty() && !siblings_in(wanted, row.head()).is_empty()
 }
 
-/// Writes the values anew, because they have to win over the subtotals that stay beside them.
+/// Writes the values anew, because they have to win over the subtotals beside them. The count is
+/// restored by revivals, or else by adding the difference.
 fn rewrite_plain_key(
     draft: &Draft,
     wanted: &[Entry],

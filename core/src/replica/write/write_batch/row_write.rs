@@ -151,7 +151,7 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
         let field = cbor::text(name).ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
         check_value(row, field, value)?;
-        if overrides(&leftovers.get(field), value, is_replaced) {
+        if !draft.entries.is_empty() && overrides(&leftovers.get(field), value, is_replaced) {
             contested.push((field, value));
         } else if has_files(value) {
             initial.push((name, cbor::EMPTY_MAP));

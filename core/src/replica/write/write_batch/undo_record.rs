@@ -4,8 +4,9 @@
 //! leave the device.
 //!
 //! ```text
-//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], [member], length, value
-//! or hash flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
+//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], [member], length,
+//!          value or hash
+//! flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
 //!          4 an expiry follows, 8 the value follows instead of its hash;
 //!          16 the value has only the embedded values that the batch has replaced;
 //!          32 a counter of a plain key: dots follow in place of the member
