@@ -57,8 +57,8 @@ test('an upload resumes after the relay is killed and after the tab is gone', as
   ada.line.cut();
   ada.line.restore();
   await synced(follower);
-  // At most the two requests that were under way are repeated.
-  expect(ada.line.bytes).toBeLessThan(25.5e6);
+  // Each interruption repeats at most the four parts that a fast line has under way.
+  expect(ada.line.bytes).toBeLessThan(24e6 + 2 * 4 * 512 * 1024);
   await follower.close();
 
   const ben = await join('Ben');
