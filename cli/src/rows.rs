@@ -73,6 +73,7 @@ pub(crate) async fn changes(
             field: field.into(),
             operation: FieldOperation::Set(value.into()),
             default: None,
+            base: None,
             seen: seen.clone(),
         }),
     };

@@ -59,7 +59,6 @@ const SECTIONS = {
     API: 'api/',
     Errors: 'errors',
     Limits: 'limits',
-    'Known faults': 'edge-cases',
     Versions: 'versions',
   },
   Choose: {

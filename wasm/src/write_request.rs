@@ -91,13 +91,16 @@ pub(crate) struct PackedPuts {
 pub(crate) struct EncodedChange {
     field: String,
     /// `keep` sets a value that the caller shows already. `confirm` writes even an equal one.
-    #[tsify(type = "'set' | 'keep' | 'confirm' | 'increment' | 'assign' | 'merge' | 'add' | 'remove'")]
+    #[tsify(type = "'set' | 'keep' | 'confirm' | 'increment' | 'assign' | 'add' | 'remove'")]
     kind: String,
     /// The value, the amount, an object of properties or an array of elements.
     value: InputBytes,
     /// The default of the field.
     #[tsify(optional, type = "Uint8Array | undefined")]
     fallback: Option<InputBytes>,
+    /// The object or set that a form has edited.
+    #[tsify(optional, type = "Uint8Array | undefined")]
+    base: Option<InputBytes>,
     /// The version of the row whose entries the change replaces.
     version: String,
     /// Whether it also replaces the present winner, because the caller does not show the row.
@@ -241,7 +244,6 @@ impl TryFrom<EncodedChange> for FieldChange {
             "confirm" => FieldOperation::Confirm(value),
             "keep" => FieldOperation::Keep(value),
             "assign" => FieldOperation::Assign(value),
-            "merge" => FieldOperation::Merge(value),
             "add" => FieldOperation::Add(value),
             "remove" => FieldOperation::Remove(value),
             _ => FieldOperation::Increment(counter::decode(&value).ok_or(CommandError::Malformed)?),
@@ -251,6 +253,7 @@ impl TryFrom<EncodedChange> for FieldChange {
             field: change.field.into(),
             operation,
             default: change.fallback.map(|default| default.0),
+            base: change.base.map(|base| base.0),
             seen: match change.is_blind {
                 true => Seen::WinnersAnd(version),
                 false => Seen::Version(version),

@@ -253,3 +253,23 @@ it('does not secure a store in which a visitor waits to be a member', async () =
   const { failed } = await (await signIn({ phrase })).signOutOthers({ phrase });
   expect(failed).toMatchObject([{ error: { code: 'AwaitingApproval' } }]);
 });
+
+it('gives another device the data of a reader that has come in by its second link', async () => {
+  const ada = await open(relay.device());
+  await ada.set('note', 'Soup');
+  const ended = await ada.link({ role: 'reader', uses: 1 });
+  await ada.synced();
+  await closing(await GossipStore.join(ended, relay.device())).synced();
+  const second = await ada.link({ role: 'reader', uses: 2 });
+  await ada.synced();
+  await ada.close();
+  const { account, phrase } = await create();
+  const refused = await GossipStore.join(ended, { account });
+  await expect.poll(() => refused.status.access).toBe('waiting');
+  await (await GossipStore.join(second, { account })).synced();
+  await (account as unknown as { session: { store: GossipStore } }).session.store.synced();
+  await account.close();
+
+  const there = await open({ account: await signIn({ phrase }) }, refused.name);
+  await expect.poll(() => there.get('note'), { timeout: 10_000 }).toBe('Soup');
+});

@@ -26,13 +26,20 @@ const FIELDS: Record<string, Record<'stored' | 'edited' | 'updated', unknown[]> 
     stored: [new Set(['a', 'b'])],
     empty: new Set(),
     edited: [new Set(['a']), new Set(['red']), new Set(['a', 'b', 'blue'])],
-    updated: [add('red'), remove('a'), undefined],
+    updated: [add('red'), remove('a'), undefined, null],
   },
   address: {
     stored: [{ city: 'Bonn', zip: '53111' }],
-    empty: { city: '', zip: '' },
-    edited: [{ city: 'Beuel' }, { city: 'Faro' }, { zip: '8000' }],
-    updated: [assign({ city: 'Porto', zip: '4000' }), undefined],
+    empty: { city: '', zip: '', floor: 0 },
+    edited: [{ city: 'Beuel' }, { city: 'Faro' }, { zip: '8000' }, { floor: 2 }],
+    updated: [
+      assign({ city: 'Porto', zip: '4000' }),
+      assign({ floor: 3 }),
+      { city: 'Bonn', zip: '53225' },
+      { city: 'Porto', zip: '53111', floor: 4 },
+      undefined,
+      null,
+    ],
   },
 };
 
@@ -51,7 +58,7 @@ function storyOf(dice: Dice): Story {
     );
   const row = Object.fromEntries(some('stored', 0.5));
   const inputsOfRow = Object.entries(FIELDS).map(([name, { empty }]) => {
-    const value = row[name] ?? empty;
+    const value = name === 'address' ? { ...(empty as Fields), ...(row[name] as Fields) } : (row[name] ?? empty);
     return [name, typeof value === 'string' ? value.replace('\n', '') : value];
   });
   const inputs: Fields[] = MEMBERS.map(() => Object.fromEntries(inputsOfRow));
@@ -75,6 +82,9 @@ async function play(stores: GossipStore[], id: string, { row, update, saves }: S
     await rows(0)
       .update(id, { stock: 9 })
       .then(() => rows(0).update(id, { stock: increment(1) }));
+  // The forms have seen a property as an item, with or without an earlier value.
+  if (row.address && row.note) await rows(0).update(id, { address: row.isDone === false ? { city: 'Rom' } : {} });
+  if (row.address && row.note) await rows(0).update(id, { address: assign(row.address as Fields) });
   for (const other of [1, 2]) await join(0, other);
   const forms = await Promise.all(MEMBERS.map(async (at) => rows(at).form((await rows(at).get(id)) as never)));
   await skipTime();

@@ -130,6 +130,22 @@ describe.each([false, true])('untouched parts keep their values, with `initializ
     }
   });
 
+  it.each([
+    ['added', (a: object, b: object) => [{ n: 9 }, a, b]],
+    ['removed', (_: object, b: object) => [b]],
+    ['moved', (a: object, b: object) => [b, a]],
+    ['moved and edited', (a: object, b: object) => [{ ...b, n: 9 }, { n: 8 }, a]],
+  ])('in an array whose items are %s', async (_, change) => {
+    const other = {
+      stored: { n: 2, at: new Date(2027, 5, 1, 9), text: 'c\n' },
+      input: { n: 2, at: new Date(2027, 5, 1), text: 'c' },
+    };
+    const { form, read } = await alone([STORED, other.stored]);
+    if (isInitialized) form.initialize({ field: [INPUTS, other.input] });
+    await form.save({ field: change(INPUTS, other.input) });
+    expect(await read()).toEqual(change(STORED, other.stored));
+  });
+
   it('in an object that is in conflict', async () => {
     const { ada, ben, sync } = await two({ style: STORED });
     await ada.cards.update('r', { style: assign({ n: 2 }) });
@@ -154,6 +170,7 @@ describe.each([
     cents: z.number().optional(),
     tags: z.set(z.string()).optional(),
     size: z.object({ h: z.number(), w: z.number() }).optional(),
+    box: z.object({ h: z.number(), w: z.number().optional() }).optional(),
     address: z.object({ city: z.string(), zip: z.string() }).nullish(),
   });
 
@@ -184,6 +201,13 @@ describe.each([
     ['a missing counter', {}, { cents: increment(5) }, { cents: 0 }, { cents: 5 }],
     ['a number beside an increment', { cents: 10 }, { cents: increment(-3) }, { cents: 20 }, { cents: 17 }],
     ['a number of a missing object', {}, { size: { h: 1, w: 5 } }, { size: { h: 1, w: 0 } }, { size: { h: 1, w: 5 } }],
+    [
+      'a missing property',
+      { box: { h: 1 } },
+      { box: { h: 1, w: 5 } },
+      { box: { h: 2, w: 0 } },
+      { box: { h: 2, w: 5 } },
+    ],
     ['a missing fraction', {}, { cents: 0.5 }, { cents: 0 }, { cents: 0.5 }],
     ['a line break', { title: 'Lunch\n' }, { title: 'Dinner' }, { title: 'Lunch' }, { title: 'Dinner' }],
     ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],
@@ -205,6 +229,30 @@ describe.each([
   ])('%s merges without a conflict', async (_, row, bens, adas, expected) => {
     expect(await saveBoth(row, bens, adas)).toEqual([expected, {}]);
   });
+
+  it('an object is in conflict with `null`', async () => {
+    const address = { ...ADDRESS, city: 'Beuel' };
+    const result = await saveBoth({ address: ADDRESS }, { address: null }, { address });
+    expect(result).toEqual([{ address: null }, { address: [null, address] }]);
+  });
+
+  it('an untouched 0 gives way to the old field of an upgrade', async () => {
+    const [ada, ben] = [await member(), await member()];
+    const upgrade = { cents: { euros: (euros: number) => euros * 100 } };
+    const { rows } = await withRows(ada, defineCollection(typed<{ cents?: number }>(), { upgrade }));
+    await rows.insert({ id: 'r' });
+    await meet(ada, ben);
+    if (hasView) await rows.view().ready.then(() => rows.view().subscribe(() => {}));
+    const form = rows.form((await rows.get('r')) as never);
+    await ben.collection('rows').update('r', { euros: 5 });
+    if (arrives === 'before') await meet(ada, ben);
+    await form.save({ cents: 0 });
+    expect((await rows.get('r'))?.cents).toBe(arrives === 'before' ? 500 : 0);
+    await meet(ada, ben);
+    await rows.update('r', { cents: increment(1) });
+    const row = await rows.get('r');
+    expect([row?.cents, row?.conflicts]).toEqual([501, {}]);
+  });
 });
 
 it('an object that is saved beside its removal has the properties of earlier saves', async () => {
@@ -217,4 +265,17 @@ it('an object that is saved beside its removal has the properties of earlier sav
   await save({ city: 'Beuel', zip: '53225' });
   await sync();
   expect(await card(ben)).toEqual({ style: { city: 'Beuel', zip: '53225' } });
+});
+
+it.each([
+  [ADDRESS, { ...ADDRESS, city: 'Beuel' }],
+  [new Set('ab'), new Set('bc')],
+])('a save replaces the `null` that this device has written since: %o', async (stored, saved) => {
+  const rows = (await member()).collection('rows');
+  await rows.insert({ id: 'r', field: stored });
+  const form = rows.form((await rows.get('r')) as never);
+  await rows.update('r', { field: null });
+  await form.save({ field: saved });
+  const row = await rows.get('r');
+  expect([row?.field, row?.conflicts]).toEqual([saved, {}]);
 });

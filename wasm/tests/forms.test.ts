@@ -371,13 +371,13 @@ describe.each([
     await expectValues('range', VALUES.range, { ...VALUES.range, start: 2 });
   });
 
-  it.each([null, undefined])('is written whole if another member has set the field to %s', async (cleared) => {
+  it.each([null, undefined])('stays whole if another member has set the field to %s', async (cleared) => {
     const { open, change, expectValues } = await begin();
     const form = await open();
     await change({ range: cleared });
     const range = { start: 5, end: 10 };
     await form.save({ range });
-    await expectValues('range', range, ...(cleared === null ? [null] : []));
+    await expectValues('range', ...(cleared === null ? [null] : []), range);
   });
 
   it('resolves the conflict that the form has opened with', async () => {

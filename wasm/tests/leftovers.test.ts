@@ -4,7 +4,7 @@ import { addMember, connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
 import { skipTime } from './cards.js';
 import { editor, noteOf, schema, storedUpdates, textOf } from './notes.js';
-import { meet, member, temporaryFolder } from './store.js';
+import { meet, member, open, temporaryFolder } from './store.js';
 
 const rowsOf = (store: GossipStore) => store.collection('rows');
 
@@ -32,6 +32,51 @@ it('counts only the increments that a reset has not seen', async () => {
     expect([await store.get('k'), (await rowsOf(store).get('r'))?.count]).toEqual([1, 1]);
     expect(await rowsOf(store).conflicts()).toEqual([]);
   }
+});
+
+it('ends the increments that an outdated context has read, and no others', async () => {
+  const [ada, ben] = [await online(), await online()];
+  const count = async (amount: number) => {
+    for (const store of [ada, ben]) await store.increment('k', amount);
+    await meet(ada, ben);
+  };
+  await count(500);
+  const { context } = await ada.getSiblings('k');
+  await count(1);
+  const view = ada.view('k');
+  view.subscribe(() => {});
+  await ada.delete('k', { context });
+  expect(await view.ready).toBe(2);
+  await count(10);
+  expect([await ada.get('k'), await ben.get('k')]).toEqual([22, 22]);
+});
+
+it.each([
+  { reset: 'set', hasSeenBoth: false, expected: 8 },
+  { reset: 'set', hasSeenBoth: true, expected: 7 },
+  { reset: 'delete', hasSeenBoth: false, expected: 8 },
+  { reset: 'delete', hasSeenBoth: true, expected: 7 },
+])('counts right if a tab undoes beside a reset, after another tab has counted: %o', async (story) => {
+  const [ada, ben] = [await member(), await online()];
+  const secondTab = await open({ storage: 'memory' }, ben.name);
+  await rowsOf(secondTab).insert({ id: 'r', count: 0 });
+  await rowsOf(ben).update('r', { count: increment(500) });
+  await meet(ada, ben);
+  await rowsOf(secondTab).update('r', { count: increment(1) });
+  if (story.hasSeenBoth) await meet(ada, ben);
+  if (story.reset === 'delete') await rowsOf(ada).delete('r');
+  await (story.reset === 'set' ? rowsOf(ada).update('r', { count: 7 }) : rowsOf(ada).insert({ id: 'r', count: 7 }));
+  const countOf = async (store: GossipStore) => (await rowsOf(store).get('r'))?.count;
+  for (const [direction, count] of [
+    ['undo', 1],
+    ['redo', 501],
+    ['undo', 1],
+  ] as const) {
+    await ben[direction]();
+    expect(await countOf(ben)).toBe(count);
+  }
+  await meet(ada, ben);
+  expect([await countOf(ada), await countOf(ben)]).toEqual([story.expected, story.expected]);
 });
 
 it('keeps a reset across an opening and in a backup', async () => {

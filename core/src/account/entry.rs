@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use super::{Note, note};
 use crate::{
     membership::{
-        Delegation, KeyPair, KeySource, Keys, Membership, Operation, OperationId, Secret,
+        Delegation, KeyPair, KeySource, Keys, Membership, Operation, OperationId, Secret, Ticket,
         authority::store_seed,
         hpke::{self, Binding},
         keys::identity_key,
@@ -121,6 +121,11 @@ impl Entry {
     /// Returns the relays that the store had when it was added.
     pub fn relays(&self) -> &[String] {
         &self.membership.relays
+    }
+
+    /// Returns the ticket of the link by which it was added, if any.
+    pub fn ticket(&self) -> Option<&Ticket> {
+        self.membership.ticket.as_ref()
     }
 
     /// Returns the generation of the member's keys when it was added. Only an adopted member can

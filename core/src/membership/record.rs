@@ -203,6 +203,19 @@ impl Ticket {
         KeyPair::new(&self.seed)
     }
 
+    /// Encodes tickets for [`Self::decode_all`].
+    pub fn encode_all(tickets: &[Self]) -> Vec<u8> {
+        let mut out = Vec::new();
+        tickets.iter().for_each(|ticket| Self::write(Some(ticket), &mut out));
+        out
+    }
+
+    /// Decodes the tickets at the start of some bytes.
+    pub fn decode_all(bytes: &[u8]) -> Vec<Self> {
+        let mut reader = Reader::new(bytes);
+        core::iter::from_fn(|| Self::read(&mut reader).ok()?).collect()
+    }
+
     pub(crate) fn write(ticket: Option<&Self>, out: &mut Vec<u8>) {
         let Some(ticket) = ticket else { return out.byte(0) };
         out.byte(if ticket.is_public { PUBLIC } else { ticket.role as u8 });

@@ -1,6 +1,6 @@
 //! The own place in the store: the role, or how far joining has come.
 
-use alloc::sync::Arc;
+use alloc::{sync::Arc, vec::Vec};
 
 use super::{Roster, RosterOutput};
 use crate::{
@@ -11,6 +11,9 @@ use crate::{
     replica::{Input, Rights},
     time::Timestamp,
 };
+
+/// From so many stored tickets on, those of other devices are left out. A thief can add them.
+const TICKETS_MAX: usize = 64;
 
 /// The access of this device to the store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,6 +101,19 @@ impl Roster {
         self.outputs.push_back(RosterOutput::Changed);
     }
 
+    /// Stores tickets that other devices of this member were given. They open key packs. The
+    /// device never joins by them, so a removal holds.
+    pub fn keep_tickets(&mut self, tickets: &[Ticket]) {
+        let is_new = |ticket: &&Ticket| !self.record.tickets.contains(ticket);
+        let new = Vec::from_iter(tickets.iter().filter(is_new).cloned());
+        // Without a ticket of its own, the device would join by the last of these.
+        if !new.is_empty() && (1..TICKETS_MAX).contains(&self.record.tickets.len()) {
+            self.record.tickets.splice(..0, new);
+            self.store();
+            self.outputs.push_back(RosterOutput::Changed);
+        }
+    }
+
     /// Returns the membership for another storage. It lacks a ticket that was needless here: the
     /// other storage would take it for a new one, and join by it after a removal.
     pub fn portable_membership(&self) -> Membership {
@@ -121,6 +137,11 @@ impl Roster {
             Some(claim) => (claim.join.enrollment().invitation, &claim.keys),
             None => (self.keys.identity(), &self.keys.pair),
         }
+    }
+
+    /// Returns the tickets that this device has stored. It joins by the last one.
+    pub fn tickets(&self) -> &[Ticket] {
+        &self.record.tickets
     }
 
     /// Returns the keys to which a key pack may be encrypted for this device.

@@ -21,13 +21,17 @@ const MARKER_DIGEST: &str = "\0\0.";
 pub(super) struct EndedCounts<'a> {
     /// The latest basis of any delete for each subtotal that is still there, and its present total.
     ended: OrderedMap<Key, (Subtotal, Total)>,
+    entries: &'a [Entry],
     /// All bases, by the timestamp and the digest of their value and the key of their subtotal.
     bases: OrderedMap<(Hlc, &'a str, Key), Subtotal>,
 }
 
 impl<'a> EndedCounts<'a> {
     pub(super) fn of(row: &RowKey, field: &Field<'a>) -> Self {
-        let mut counts = Self::default();
+        let mut counts = Self {
+            entries: field.entries,
+            ..Self::default()
+        };
         let markers = field.whole.entries.iter();
         let markers = markers.filter(|entry| is_delete_marker(entry) && !is_void(entry, field.heads));
         let owners =
@@ -38,7 +42,10 @@ impl<'a> EndedCounts<'a> {
             };
             let basis = Subtotal::decode(&entry.value);
             let present = siblings_in(field.entries, &key);
-            if owners.contains(&(entry.hlc, digest.into())) && !present.is_empty() {
+            if owners.contains(&(entry.hlc, digest.into()))
+                && !present.is_empty()
+                && RowKey::split_correction(&key).is_none()
+            {
                 let (latest, total) = counts.ended.entry(key.clone()).or_default();
                 *latest = basis.max(*latest);
                 *total = Subtotal::of(present).total;
@@ -58,9 +65,9 @@ impl<'a> EndedCounts<'a> {
             let bases: &OrderedMap<(Hlc, &str, Key), Subtotal> = &self.bases;
             let own = bases.get(&(hlc, &*digest, key.clone())).copied().unwrap_or_default();
             // Increments that were undone since cannot be ended.
-            let left = |basis: Subtotal| match present.increments < basis.total.increments {
-                true => *present,
-                false => basis.total,
+            let left = |basis: Subtotal| {
+                let is_shrunk = present.increments < basis.total.increments;
+                basis.corrections(key, self.entries) + if is_shrunk { *present } else { basis.total }
             };
             left(own.max(*ended)) - left(own)
         });

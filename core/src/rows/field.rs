@@ -196,10 +196,17 @@ impl<'a> Field<'a> {
             };
             let present = Some(siblings_in(self.entries, &key)).filter(|siblings| !siblings.is_empty());
             let present_total = present.map(|siblings| Subtotal::of(siblings).total);
-            let gone = Subtotal::decode(&entry.value).total - present_total.unwrap_or_default();
+            let basis = Subtotal::decode(&entry.value);
+            let gone = match present_total {
+                // It counts with the subtotal that it corrects.
+                _ if RowKey::split_correction(&key).is_some() => basis.total,
+                Some(present) if basis.total.increments <= present.increments => Total::default(),
+                present => basis.total - present.unwrap_or_default(),
+            };
+            let gone = gone - basis.corrections(&key, self.entries);
             // A subtotal counts once, also if two replicas have put back copies of its basis.
             let is_repeated = previous.replace((entry.hlc, &entry.key)) == Some((entry.hlc, &entry.key));
-            if is_repeated || present.is_some() && gone.increments <= 0 {
+            if is_repeated || present.is_some() && gone == Total::default() {
                 continue;
             }
             let owner = (entry.hlc, digest);

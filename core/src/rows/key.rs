@@ -29,6 +29,9 @@ use crate::{
 
 const SEPARATOR: char = '\0';
 
+/// It sorts before the digits, so the corrections of a subtotal follow it directly.
+const CORRECTION_SEPARATOR: char = '/';
+
 /// The bytes of the hash that names a removed element. In base64url, they fit the room that the key
 /// of each item leaves for a digest.
 const REMOVAL_HASH_BYTES: usize = 7;
@@ -132,6 +135,17 @@ impl RowKey {
             Some(siblings) => siblings[0].key.clone(),
             None => alloc::format!("{prefix}{}", last.n).into(),
         }
+    }
+
+    /// Returns the key of the *correction* that undoes increments up to a revision of a subtotal.
+    pub(crate) fn correction(subtotal: &str, revision: i128) -> Key {
+        alloc::format!("{subtotal}{CORRECTION_SEPARATOR}{revision}").into()
+    }
+
+    /// Returns the key of the subtotal and the revision, given the key of a correction.
+    pub(crate) fn split_correction(key: &str) -> Option<(&str, i128)> {
+        let (subtotal, revision) = key.rsplit_once(CORRECTION_SEPARATOR)?;
+        Some((subtotal, revision.parse().ok()?))
     }
 
     /// Returns the author that counts under the key of a subtotal.

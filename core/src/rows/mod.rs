@@ -51,7 +51,7 @@ pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use query::{Column, Page, Query, Selection};
 pub(crate) use register::{
-    Candidate, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_inert, is_marker, is_of_pin, outranks,
+    Candidate, FILL, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_fill, is_inert, is_marker, is_of_pin, outranks,
 };
 pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};

@@ -9,7 +9,7 @@
 use alloc::{borrow::Cow, string::String, vec::Vec};
 use core::cmp::Reverse;
 
-use super::{RowKey, Total, Unreadable, cbor, is_delete_marker, pruned::Unwrapped, released};
+use super::{RowKey, Total, Unreadable, cbor, digest, is_delete_marker, pruned::Unwrapped, released};
 use crate::causality::{Entry, first_occurrences};
 
 /// The value of a *trace*: `null` with the tag 130. It tells an undo that the item was deleted.
@@ -27,6 +27,10 @@ pub(crate) const REMINDER: &[u8] = &[0xd8, 132, 0xf6];
 /// The value of a *renewal*: `null` with the tag 133. It counts as a pin while its key has one. An
 /// object gets it if it only keeps a pinned property of its predecessor.
 pub(crate) const RENEWAL: &[u8] = &[0xd8, 133, 0xf6];
+
+/// The value of a *fill*: 0, under the digest of `undefined`. An untouched input may have read it
+/// for a missing property, so it gives way to any other value.
+pub(crate) const FILL: &[u8] = &[0];
 
 /// An encoded value, and the entry that holds it.
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +95,9 @@ impl<'a> Register<'a> {
                 return Err(Unreadable::Malformed);
             }
             values.push(Candidate::new(value, entry, false));
+        }
+        if values.len() > 1 && values.iter().any(|one| !is_fill(self.row, one.entry)) {
+            values.retain(|one| !is_fill(self.row, one.entry));
         }
         if embedded_count > 0 && values.len() > embedded_count {
             values.sort_by_key(|value| Reverse(rank(value.entry)));
@@ -221,6 +228,11 @@ pub(crate) fn is_inert(entry: &Entry) -> bool {
 /// Returns whether an entry is a pin, a reminder or a renewal.
 pub(crate) fn is_of_pin(entry: &Entry) -> bool {
     holds(entry, PIN) || holds(entry, REMINDER) || holds(entry, RENEWAL)
+}
+
+/// Returns whether an entry is a [`FILL`].
+pub(crate) fn is_fill(row: &RowKey, entry: &Entry) -> bool {
+    holds(entry, FILL) && row.digest_of(&entry.key) == digest(cbor::UNDEFINED)
 }
 
 /// Returns whether an entry has this value in memory.

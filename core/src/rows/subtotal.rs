@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::{Add, Sub};
 
-use super::{cbor, released};
+use super::{RowKey, cbor, released};
 use crate::causality::{Entry, StoredValue, Value, counter};
 
 /// The CBOR tag 129 in front of the total in the marker of a counted field.
@@ -23,7 +23,7 @@ pub(crate) struct Total {
 pub(crate) struct Subtotal {
     /// How often the author has changed it. An undo may copy a subtotal to a new event, and this
     /// tells the copy of an older subtotal from the present one.
-    revision: i128,
+    pub(crate) revision: i128,
     pub(crate) total: Total,
 }
 
@@ -59,6 +59,18 @@ impl Subtotal {
         let [revision, increments, amount] = numbers.unwrap_or_default();
         let total = Total { increments, amount };
         Self { revision, total }
+    }
+
+    /// Returns the total of the corrections that undo increments of this revision, given its key
+    /// and the sorted entries of its field.
+    pub(super) fn corrections(self, key: &str, entries: &[Entry]) -> Total {
+        let later = &entries[entries.partition_point(|entry| entry.key.as_str() <= key)..];
+        let corrections = later.chunk_by(|one, other| one.key == other.key).map_while(|siblings| {
+            let (subtotal, revision) = RowKey::split_correction(&siblings[0].key)?;
+            (subtotal == key).then_some((revision, siblings))
+        });
+        let own = corrections.filter(|(revision, _)| *revision <= self.revision);
+        own.fold(Total::default(), |sum, (_, siblings)| sum + Self::of(siblings).total)
     }
 
     /// Returns whether any of its increments was undone.

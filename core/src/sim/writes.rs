@@ -123,6 +123,7 @@ impl World<'_> {
                 field: field.into(),
                 operation,
                 default: None,
+                base: None,
                 seen: Seen::default(),
             }])
         };

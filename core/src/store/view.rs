@@ -55,7 +55,9 @@ impl Store {
 
     /// Returns the context of a key: the dots of all its live entries.
     pub fn context(&self, key: &str) -> Context {
-        Context::new(self.dots(key))
+        let counters = self.siblings(key).filter(|entry| entry.kind == Kind::Counter);
+        let amounts = counters.filter_map(|entry| Some((entry.dot, counter::decode(entry.value.loaded()?)?)));
+        Context::new(self.dots(key)).with_subtotals(amounts)
     }
 
     /// Iterates over the dots of a key's live entries, the winner's first.

@@ -138,15 +138,23 @@ fn a_seed_gives_way_to_a_plain_insert_after_a_count_has_ended() {
     assert_eq!(values_of(&read(&ada, "r").unwrap(), "f"), [70.into()]);
 }
 
+/// Returns the write of a form that changes properties of the field `f`.
+fn save(base: &Cbor, properties: &Cbor) -> Operation {
+    let change = FieldChange {
+        base: Some(encode(base)),
+        ..change("f", FieldOperation::Assign(encode(properties)))
+    };
+    Operation::Row(key("r"), RowAction::Update([change].into()))
+}
+
 #[test]
 fn a_property_of_a_rest_can_be_removed() {
     let [mut ada, mut ben] = with_row(&object([("f", object([("p", 1.into()), ("q", 1.into())]))]));
     write(
         &mut ada,
-        [update(
-            "r",
-            "f",
-            FieldOperation::Merge(encode(&object([("q", 2.into())]))),
+        [save(
+            &object([("p", 1.into()), ("q", 1.into())]),
+            &object([("q", 2.into())]),
         )],
     );
     write(&mut ben, [update("r", "f", FieldOperation::Set(UNDEFINED.into()))]);
@@ -236,13 +244,7 @@ fn an_increment_stays_if_two_replicas_delete_its_row_and_undo_that() {
 #[test]
 fn a_merge_keeps_its_object_whole_beside_a_removal_and_keeps_no_replaced_value() {
     let address = |city: &str, zip: &str| object([("city", city.into()), ("zip", zip.into())]);
-    let merge = || {
-        update(
-            "r",
-            "f",
-            FieldOperation::Merge(encode(&object([("city", "Beuel".into())]))),
-        )
-    };
+    let merge = || save(&address("Bonn", "old"), &object([("city", "Beuel".into())]));
     let assign_zip = FieldOperation::Assign(encode(&object([("zip", "new".into())])));
     let cases = [
         (FieldOperation::Set(UNDEFINED.into()), address("Beuel", "old")),

@@ -62,6 +62,7 @@ pub fn change(field: &str, operation: FieldOperation) -> FieldChange {
         field: field.into(),
         operation,
         default: None,
+        base: None,
         seen: Seen::default(),
     }
 }

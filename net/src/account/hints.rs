@@ -28,7 +28,8 @@ pub(super) const HIDDEN: &str = "hidden/";
 pub(super) const LEFT: &str = "left/";
 pub(super) const TITLE: &str = "title/";
 pub(super) const VISITED: &str = "visited/";
-const PREFIXES: [&str; 7] = [REKEY, RELAYS, SHARED, HIDDEN, LEFT, TITLE, VISITED];
+pub(super) const TICKETS: &str = "tickets/";
+const PREFIXES: [&str; 8] = [REKEY, RELAYS, SHARED, HIDDEN, LEFT, TITLE, VISITED, TICKETS];
 
 /// The prefix of notes, which only 9de12669 has written as keys.
 pub(super) const NOTE: &str = "note/";

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use gossipstore_core::{
     account::{Entry, EntryHead, Note, Root, Slot},
-    membership::{Invitation, Keys, Membership, Operation, Secret, read_offer},
+    membership::{Invitation, Keys, Membership, Operation, Secret, Ticket, read_offer},
     ordered::OrderedMap,
     roster::{Change, MemberError},
 };
@@ -27,7 +27,7 @@ pub use self::{
     sign_in::FirstSignIn,
 };
 use self::{
-    hints::{REKEY, SHARED, key_of},
+    hints::{REKEY, SHARED, TICKETS, key_of},
     relays::follows,
 };
 use crate::{
@@ -37,6 +37,9 @@ use crate::{
     replica::{SharedReplica, hint_cache::Hints},
     transport::address,
 };
+
+/// How many later links to a store an account keeps. Their hint then has under 512 bytes.
+const TICKETS_MAX: usize = 15;
 
 /// The open store of an account. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -65,6 +68,8 @@ pub struct AccountStore {
     pub is_exposed: bool,
     /// Opens it; see [`Options::membership`](crate::Options::membership).
     pub membership: Membership,
+    /// Those of the links by which it was opened since it was added, the latest last.
+    pub tickets: Vec<Ticket>,
     /// The relays to open it with: those of its entry, those that have had it since, and for a
     /// store at the account's relays their present ones.
     pub relays: Vec<String>,
@@ -160,6 +165,9 @@ impl Account {
                 name: entry.head.name.clone(),
                 is_exposed: entry.generation < generation && rekey.is_none(),
                 membership: entry.membership(&keys, rekey),
+                tickets: hints
+                    .get(&key_of(TICKETS, entry.slot))
+                    .map_or_default(|bytes| Ticket::decode_all(bytes)),
                 follows_account,
                 // No hint decides this, or a thief could make a device forget a relay.
                 has_moved: follows_account && own.iter().any(|relay| !entry.relays().contains(relay)),
@@ -201,6 +209,23 @@ impl Account {
         let entry = Note::open(&note, &keys).and_then(Entry::read);
         self.publish(note).await?;
         Ok(entry.ok_or(AccountError::NoSuchEntry)?.slot)
+    }
+
+    /// Keeps the ticket of a later link to a listed store. Until a writer has been online, a
+    /// reader's other devices can open the mailbox only by that.
+    ///
+    /// # Errors
+    /// Fails if the entry is missing, or if the storage refuses it.
+    pub async fn add_ticket(&self, slot: Slot, ticket: Ticket) -> Result<(), AccountError> {
+        let entry = self.entries().remove(&slot).ok_or(AccountError::NoSuchEntry)?;
+        let stored = self.hint(&key_of(TICKETS, slot)).await;
+        let mut tickets = stored.map_or_default(|bytes| Ticket::decode_all(&bytes));
+        if ticket.is_public || entry.ticket() == Some(&ticket) || tickets.contains(&ticket) {
+            return Ok(());
+        }
+        tickets.push(ticket);
+        let latest = &tickets[tickets.len().saturating_sub(TICKETS_MAX)..];
+        self.set_hint(TICKETS, slot, &Ticket::encode_all(latest)).await
     }
 
     /// Replaces the keys of the account's own store, which is the first step of a lock-out. All

@@ -24,7 +24,7 @@ use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{Authority, Membership, Operation},
+    membership::{Authority, Membership, Operation, Ticket},
     roster::{Access, Change},
 };
 
@@ -70,6 +70,14 @@ impl Members {
         };
         self.store
             .update_roster(|roster, now| roster.use_delegation(delegation, now))
+    }
+
+    /// Takes the tickets that an account has for this member, which open key packs.
+    ///
+    /// # Errors
+    /// Fails if the store is closed.
+    pub fn keep_tickets(&self, tickets: &[Ticket]) -> Result<(), StoreError> {
+        self.store.update_roster(|roster, _| roster.keep_tickets(tickets))
     }
 
     /// Replaces this member's keys, so that all devices without the new ones are signed out.

@@ -57,7 +57,7 @@ pub(super) struct MailboxSync {
 
 /// The facts of the roster whose change concerns the work in progress.
 struct Rights {
-    ticket: Option<Ticket>,
+    tickets: Vec<Ticket>,
     revocations: u64,
     is_writer: bool,
     is_signed_out: bool,
@@ -66,7 +66,7 @@ struct Rights {
 impl Rights {
     fn of(roster: &Roster) -> Self {
         Self {
-            ticket: roster.membership().ticket.clone(),
+            tickets: roster.tickets().to_vec(),
             revocations: roster.revocations(),
             is_writer: roster.is_writer(),
             is_signed_out: roster.is_signed_out(),
@@ -302,7 +302,7 @@ impl MailboxSync {
         let of_roster = |roster: &Roster, _| (Rights::of(roster), roster.log().digest(Names::Included));
         let (rights, log) = self.store.read_roster(of_roster);
         let before = std::mem::replace(&mut self.rights, rights);
-        if self.rights.ticket != before.ticket || before.is_signed_out && !self.rights.is_signed_out {
+        if self.rights.tickets != before.tickets || before.is_signed_out && !self.rights.is_signed_out {
             // The key packs and the refusals of earlier visits were for other keys.
             self.visit_anew(|_| true);
         }

@@ -163,6 +163,7 @@ impl Node {
             return;
         }
         self.leave().await;
+        self.put_back_lost_updates().await;
         self.flush_storage().await;
     }
 

@@ -95,6 +95,7 @@ impl Cell {
             field: FIELD.into(),
             operation,
             default: None,
+            base: None,
             seen,
         };
         Operation::Row(self.row(), RowAction::Update(vec![change]))

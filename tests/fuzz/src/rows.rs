@@ -124,6 +124,7 @@ fn change(tape: &mut Tape<'_>) -> FieldChange {
         field,
         operation,
         default,
+        base: None,
         seen: version.map_or_else(Seen::default, Seen::Version),
     }
 }

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{OperationId, read_operations},
+    membership::{OperationId, Ticket, read_operations},
 };
 use gossipstore_net::{
     AccountStore, Authority, ChangeOptions, FirstSignIn, Handle, Invitation, ListedMember, LockOutOptions, LockedOut,
@@ -39,6 +39,8 @@ enum AccountCall {
     SetHints(Vec<(String, Option<String>)>),
     /// A slot, and the fields of a `Sighting`.
     Record(String, Vec<String>, bool),
+    /// A slot, and a later invitation to its store.
+    AddTicket(String, String),
     /// The root, and whether to resume the last lock-out. Replies with the relays that confirm it.
     BeginLockOut(InputBytes, bool, bool),
     /// The root and a slot. Replies with the authority, and whether the store is shared.
@@ -47,7 +49,8 @@ enum AccountCall {
     OnLockedOut(String, InputBytes),
     /// Replies with the membership and its generation.
     Member,
-    UseKeys(String),
+    /// The membership and the tickets of an [`AccountEntry`].
+    UseKeys(String, Option<InputBytes>),
     /// Replies with these relays and the open store's, each once.
     UniteRelays(Vec<String>),
     /// The reply to `Authority`, the account's relays, and whether it is the first pass. Replies
@@ -79,6 +82,7 @@ struct AccountEntry {
     name: String,
     is_exposed: bool,
     membership: String,
+    tickets: Bytes,
     /// The relays to open it with, and those of its entry.
     relays: Vec<String>,
     first_relays: Vec<String>,
@@ -154,6 +158,11 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             let sighting = Sighting { new_relays, is_shared };
             account.record(slot_of(&slot)?, sighting).await?;
         }
+        AccountCall::AddTicket(slot, text) => {
+            account
+                .add_ticket(slot_of(&slot)?, Invitation::decode(&text)?.ticket)
+                .await?;
+        }
         AccountCall::List => {
             let is_complete = account.is_complete();
             let list = account.list().await;
@@ -196,7 +205,10 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
         }
         AccountCall::UniteRelays(more) => return convert::to_js(&unite_relays(handle.membership().relays, &more)),
-        AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
+        AccountCall::UseKeys(text, tickets) => {
+            members.use_keys(&membership_of(&text)?)?;
+            members.keep_tickets(&tickets.map_or_default(|bytes| Ticket::decode_all(&bytes.0)))?;
+        }
         AccountCall::LockOut(authority, is_shared, account_relays, is_first_pass, skip_silent_relays) => {
             let authority = authority_of(&authority)?;
             let member = ListedMember {
@@ -230,6 +242,7 @@ fn entry_of(store: AccountStore) -> AccountEntry {
         name: store.name,
         is_exposed: store.is_exposed,
         membership: store.membership.to_text(),
+        tickets: Bytes(Ticket::encode_all(&store.tickets).into()),
         relays: store.relays,
         first_relays: store.membership.relays,
         follows_account: store.follows_account,

@@ -35,6 +35,18 @@ export interface Items {
   readonly operators: readonly FieldOperator[];
   /** The other properties of an object. They complete it if the field is missing. */
   readonly start?: Fields | undefined;
+  /** As `base` of the engine's `FieldChange`. */
+  readonly base?: Fields | Set<unknown>;
+}
+
+/** Returns the object or set that a form has edited, if this edit changes its items. */
+export function baseOfForm({ name, kind, origin }: Edit): Items['base'] {
+  return kind === 'set' ? undefined : origin?.items?.get(name)?.base;
+}
+
+/** Returns whether a value is of the type that an operator on items changes. */
+export function takesItems(value: unknown, { kind }: Edit): boolean {
+  return kind === 'assign' ? isPlainObject(value) : classOf(value) === 'Set';
 }
 
 /** Returns the value that a form's edit applies to if its field is missing. */

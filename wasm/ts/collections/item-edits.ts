@@ -2,14 +2,14 @@
  * Turns a form's value into operators, so that it keeps the changes of others. They follow from the
  * form alone, so they are the same whether those changes arrive before the save or after it.
  */
-import { classOf, isPlainObject } from '../basics/built-in.js';
+import { isPlainObject } from '../basics/built-in.js';
 import { areEqual } from '../data/codec/equal.js';
 import { asFile } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
 import { FieldOperator, increment } from '../rows/operators.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
-import { type Edit, type Items, toEdit } from './edit.js';
-import { type Base, changedProperties, isSetOfElements } from './form-inputs.js';
+import { type Edit, type Items, takesItems, toEdit } from './edit.js';
+import { changedProperties, isSetOfElements, type StoredBase } from './form-inputs.js';
 
 /**
  * Returns the operators for the items in which a value differs from any of its bases, or
@@ -17,27 +17,37 @@ import { type Base, changedProperties, isSetOfElements } from './form-inputs.js'
  * @param whole the value with its untouched parts as they are stored
  * @param isMissing whether the first base is that of a missing field
  */
-export function itemsOf(value: unknown, whole: unknown, bases: readonly Base[], isMissing: boolean): Items | undefined {
+export function itemsOf(
+  value: unknown,
+  whole: unknown,
+  bases: readonly StoredBase[],
+  isMissing: boolean,
+): Items | undefined {
   const isGuessed = !bases.some(({ isExact }) => isExact);
   // It was typed, or is `Number('')`. As an increment, it gives way to the values of others.
   if (value === 0) return isMissing && isGuessed ? { operators: [increment(0)] } : undefined;
   const values = bases.map((base, at) => (at === 0 && isMissing ? (base.value ?? emptyLike(value)) : base.value));
   if (isPlainObject(value) && values.every(isPlainObject)) {
     const changed = new Set(bases.flatMap((base) => changedProperties(base, value)));
-    // As above. Of a missing object, the start gives way to the values of others.
-    const zeros = isMissing && isGuessed ? [...changed].filter((name) => own(value, name) === 0) : [];
-    if (zeros.length < changed.size) for (const name of zeros) changed.delete(name);
     const properties = Object.fromEntries(Array.from(changed, (name) => [name, own(whole as Fields, name)]));
     const rest = Object.entries(value).filter(([name, property]) => !changed.has(name) && !asFile(property));
-    return {
-      operators: [new FieldOperator('assign', properties)],
-      start: isMissing ? Object.fromEntries(rest) : undefined,
-    };
+    const start = isMissing ? Object.fromEntries(rest) : undefined;
+    const stored = (bases.at(-1)?.stored ?? start ?? {}) as Fields;
+    // As above: it is written as a fill.
+    const isFill = (name: string) => isGuessed && own(value, name) === 0 && own(stored, name) === undefined;
+    const base = Object.fromEntries([
+      ...Object.entries(stored).filter(([, property]) => property !== undefined && !asFile(property)),
+      ...[...changed].filter(isFill).map((name) => [name, undefined]),
+    ]);
+    return { operators: [new FieldOperator('assign', properties)], start, base };
   }
   if (!isSetOfElements(value) || !values.every(isSetOfElements)) return undefined;
   const added = [...value].filter((element) => values.some((base) => !base.has(element)));
   const removed = values.flatMap((base) => [...base]).filter((element) => !value.has(element));
-  return { operators: [new FieldOperator('add', added), new FieldOperator('remove', removed)] };
+  return {
+    operators: [new FieldOperator('add', added), new FieldOperator('remove', removed)],
+    base: whole as Set<unknown>,
+  };
 }
 
 /** Returns the edits that write the items of a form's value, if the row takes them. */
@@ -58,8 +68,8 @@ export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[
     if (!areEqual(converted, opened)) return [edit];
     if (converted !== undefined) present = converted;
   }
-  // Otherwise somebody has changed the field's type.
-  return (kind === 'assign' ? isPlainObject(present) : classOf(present) === 'Set') ? edits : [edit];
+  // Beside a stored value of another type, the engine goes by the form's base.
+  return own(fields, name) !== undefined || takesItems(present, edits[0] as Edit) ? edits : [edit];
 }
 
 function emptyLike(value: unknown): unknown {

@@ -5,7 +5,7 @@ import { asFile, filesIn } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
 import { FieldOperator } from '../rows/operators.js';
 import { type Fields, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
-import { applyEdit, type Edit, startOfForm, toEdit } from './edit.js';
+import { applyEdit, baseOfForm, type Edit, startOfForm, takesItems, toEdit } from './edit.js';
 import { toItemEdits } from './item-edits.js';
 
 /** Returns the row as it is shown, and after the edits: before and after the validator. */
@@ -13,8 +13,9 @@ export function checkEdits(method: string, format: RowFormat, cell: RowCell | un
   const shown = cell ? format.unchangedFieldsOf(cell) : format.definition.withDefaults(NO_FIELDS);
   const results = new Map(edits.map(({ name }) => [name, own(shown, name)]));
   for (const edit of edits) {
-    const before = results.get(edit.name);
-    results.set(edit.name, applyEdit(before === undefined ? startOfForm(edit) : before, edit));
+    const present = results.get(edit.name);
+    const base = takesItems(present, edit) ? undefined : baseOfForm(edit);
+    results.set(edit.name, applyEdit(present === undefined ? startOfForm(edit) : (base ?? present), edit));
   }
   const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
   const input = format.definition.withDefaults(Object.fromEntries(present));
@@ -48,6 +49,8 @@ export function resolveEdits(
       // It is still sent, to take back an earlier call that `cell` does not show yet.
       return isSet && !(stored === undefined && format.definition.defaults.has(name)) ? toEdit(name, stored) : edit;
     }
+    if (upgrade && edit.kind === 'increment' && edit.origin?.items?.has(name))
+      return upgrade.recordsOfFill().map(([record, encodings]) => toEdit(record, encodings));
     const result = results.get(name);
     const validated = withOutput(edit, result, own(output, name));
     // The records of a form's `add` follow its `remove`.

@@ -10,7 +10,7 @@ import type { RowFormat } from '../definitions/row-format.js';
 import { isRecord } from '../definitions/upgrade.js';
 import type { EncodedChange } from '../gossipstore.js';
 import { type Fields, own, type Result, type RowCell, versionOf } from '../rows/row-cell.js';
-import { applyEdit, type Edit, startOfForm } from './edit.js';
+import { applyEdit, baseOfForm, type Edit, startOfForm } from './edit.js';
 import { resolveEdits } from './resolve-edits.js';
 
 export type UpdateMethod = 'update' | 'upsert';
@@ -98,12 +98,13 @@ export function planChanges(format: RowFormat, edits: readonly Edit[], known: Kn
       results.push({ field, value: result.value, version: replaced, resolvesConflict });
     }
     const sent = isConfirmed ? 'confirm' : kind === 'set' && isSame && seen === shown ? 'keep' : kind;
-    // A form means its whole object, also if somebody removes that meanwhile.
+    const base = baseOfForm(edit);
     return {
       field,
-      kind: sent === 'assign' && origin?.items?.has(name) ? 'merge' : sent,
+      kind: sent,
       value: bytes,
       fallback: start?.bytes,
+      base: base && encodeValue(base),
       version,
       isBlind,
     };

@@ -12,6 +12,9 @@ import { authorOf, own, type RowCell } from '../rows/row-cell.js';
 
 export type Conversion = (old: unknown) => unknown;
 
+/** In a record, it stands for a fill. No value has this encoding. */
+const FILL = new Uint8Array();
+
 /** Returns whether a stored field is a record. */
 export function isRecord(field: string): boolean {
   return field.charCodeAt(0) === 1;
@@ -60,7 +63,7 @@ export class Upgrade {
           values.push({ ...sibling, value });
       }
     }
-    return values;
+    return values.length > 0 ? values : this.#fillIn(cell);
   }
 
   /** Returns the old fields that are not shown because their conversion throws. */
@@ -85,6 +88,20 @@ export class Upgrade {
           .map(({ value }) => toBytes(value, FILES_ANYWHERE)),
       ];
     });
+  }
+
+  /**
+   * Returns the records of the 0 that an untouched input may have read. The field stays missing,
+   * so that this gives way to the old fields, too.
+   */
+  recordsOfFill(): [record: string, encodings: Uint8Array[]][] {
+    return Array.from(this.#conversions.keys(), (old) => [recordName(this.field, old), [FILL]]);
+  }
+
+  #fillIn(cell: RowCell): Sibling[] {
+    const records = [...this.#conversions.keys()].flatMap((old) => siblingsOf(cell, recordName(this.field, old)));
+    const fill = records.find(({ value }) => areEqual(value, [FILL]));
+    return fill ? [{ ...fill, value: 0 }] : [];
   }
 
   #convert(old: string, value: unknown, onError?: (error: unknown, old: string) => void): unknown {

@@ -71,6 +71,7 @@ fn set_text(id: &str, byte: u8) -> WriteBatch {
         field: "text".into(),
         operation: FieldOperation::Set(text(byte)),
         default: None,
+        base: None,
         seen: Seen::default(),
     };
     WriteBatch::atomic([Operation::Row(row(id), RowAction::Upsert(vec![change]))])

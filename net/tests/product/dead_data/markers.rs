@@ -117,6 +117,7 @@ pub fn update(field: &str, operation: FieldOperation) -> RowAction {
         field: field.into(),
         operation,
         default: None,
+        base: None,
         seen: Seen::default(),
     }])
 }

@@ -144,7 +144,7 @@ export class Lifecycle {
     }
     if (!this.#session) await this.#resume(await keyOf(this.device, proof));
     const session = this.open;
-    await session.call('root' in proof ? { signIn: proof.root } : { useKeys: proof.membership });
+    await session.call('root' in proof ? { signIn: proof.root } : { useKeys: [proof.membership, undefined] });
     await session.refresh();
     notifyAccountChange(true);
   }

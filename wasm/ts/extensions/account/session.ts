@@ -143,6 +143,7 @@ export class Session {
       (await this.#lookUp(options)) ?? (await tabs.inTurn(async () => (await this.#lookUp(options)) ?? add()));
     const memberName = this.name ?? options.memberName;
     if (invitation !== undefined && entry.hasLeft) await this.setHidden(entry, false);
+    if (invitation !== undefined && !this.isSignedOut) await this.call({ addTicket: [entry.slot, invitation] });
     if (title !== undefined && !entry.title) await this.#recordTitle(entry.slot, [title, 0]);
     const store = await this.openEntry(entry, {
       ...rest,
@@ -297,11 +298,12 @@ export class Session {
     store.members.subscribe(record);
   }
 
-  #giveKeys(store: GossipStore, { membership }: Listed): void {
-    if (this.#memberships.get(store) === membership) return;
-    this.#memberships.set(store, membership);
+  #giveKeys(store: GossipStore, { membership, tickets }: Listed): void {
+    const keys = `${membership} ${tickets}`;
+    if (this.#memberships.get(store) === keys) return;
+    this.#memberships.set(store, keys);
     // It fails only if the store has ended, which its next call reports.
-    call(store, { useKeys: membership }).catch(() => {});
+    call(store, { useKeys: [membership, tickets] }).catch(() => {});
   }
 
   #giveName(store: GossipStore): void {

@@ -151,6 +151,8 @@ pub(super) struct Draft {
     pub(super) hidden: Vec<Entry>,
     /// The entries of the store that the operations have removed.
     pub(super) removed: Vec<Entry>,
+    /// The ends of counts that a write by an outdated context has yet to put.
+    pub(super) ends: Vec<Entry>,
     /// The other lists have the values of these in their predecessors.
     pub(super) successors: Successors,
     /// The notes of a row's copies. The other lists lack them.

@@ -14,6 +14,13 @@ pub struct FieldChange {
     pub operation: FieldOperation,
     /// The value that the caller shows if the field is missing.
     pub default: Option<Value>,
+    /// The object or set that a form has edited, without files. With it, an operator writes the
+    /// same entries whether a concurrent write of the field has arrived or not, and the other
+    /// properties of an object stay beside its concurrent removal.
+    ///
+    /// A set already has the change. A property that is `undefined` gets a *fill*, which gives way
+    /// to any other value.
+    pub base: Option<Value>,
     /// The entries that the change replaces, beside this replica's own.
     pub seen: Seen,
 }
@@ -37,9 +44,6 @@ pub enum FieldOperation {
     Increment(i64),
     /// Sets the properties of a map in an object. `undefined` removes one.
     Assign(Value),
-    /// Like [`Self::Assign`], for a caller that means the whole object. If a concurrent write
-    /// removes that, its other properties stay, too.
-    Merge(Value),
     /// Adds an array of texts and numbers to a set.
     Add(Value),
     /// Removes an array of texts and numbers from a set.

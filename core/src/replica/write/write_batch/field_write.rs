@@ -6,6 +6,7 @@ use super::{
     CommandError, FieldChange, FieldOperation,
     counts::SeenCounts,
     draft::{Changes, Writer},
+    form_write::Base,
 };
 use crate::{
     causality::{Entry, Key, counter},
@@ -45,7 +46,6 @@ impl FieldWriter<'_> {
             }
             FieldOperation::Increment(amount) => self.increment(*amount, changes),
             FieldOperation::Assign(map) => self.set_items(Item::Property, cbor::pairs(map), changes),
-            FieldOperation::Merge(map) => self.merge(map, changes),
             FieldOperation::Add(array) => self.set_items(Item::Element, elements(array, cbor::TRUE), changes),
             FieldOperation::Remove(array) => self.set_items(Item::Element, elements(array, UNDEFINED), changes),
         }
@@ -66,7 +66,7 @@ impl FieldWriter<'_> {
         is_equal || matches!(self.change.operation, FieldOperation::Keep(_)) && self.has_only_unseen_changes()
     }
 
-    fn set(&self, value: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
+    pub(super) fn set(&self, value: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
         check_value(self.row, &self.change.field, value)?;
         if has_files(value) {
             let field = self.change.field.clone();
@@ -226,32 +226,6 @@ impl FieldWriter<'_> {
         add_to_subtotal(self.field.entries, key, increment, changes).ok_or_else(|| self.overflow())
     }
 
-    fn merge(&self, map: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
-        let puts_before = changes.puts().len();
-        self.set_items(Item::Property, cbor::pairs(map), changes)?;
-        let values = self.field.values().unwrap_or_default();
-        let shown = values.first().and_then(|(value, _)| cbor::pairs(value));
-        if let Some((shown, given)) = shown
-            .zip(cbor::pairs(map))
-            .filter(|_| changes.puts().len() > puts_before)
-        {
-            let is_kept = |(name, value): &Pair<'_>| {
-                let found = given.binary_search_by_key(name, |(other, _)| other);
-                found.ok().is_none_or(|at| given[at].1 == *value)
-            };
-            let rest = rows::rest_of(shown.iter().copied().filter(is_kept));
-            changes.remove(
-                self.field
-                    .entries_of(Part::Rest)
-                    .filter(|entry| self.writer.could_see(&entry.dot)),
-            );
-            if *rest != *cbor::EMPTY_MAP {
-                changes.put(self.row.rest(&self.change.field), &rest);
-            }
-        }
-        Ok(())
-    }
-
     fn set_items(&self, kind: Item, items: Option<Vec<Pair<'_>>>, changes: &mut Changes) -> Result<(), CommandError> {
         let mut items = items.ok_or(CommandError::Malformed)?;
         items.sort_unstable();
@@ -267,11 +241,22 @@ impl FieldWriter<'_> {
             .as_ref()
             .ok()
             .map(|values| values.first().map_or(default, |(value, _)| value));
-        if shown.is_some_and(|shown| Item::of(shown) != Some(kind)) {
+        let base = self
+            .change
+            .base
+            .as_deref()
+            .map(|base| Base::parse(kind, base))
+            .transpose()?;
+        let is_of_kind = |value: &&[u8]| Item::of(value) == Some(kind);
+        if shown.is_some_and(|shown| !is_of_kind(&shown)) {
             let field = self.change.field.clone();
-            return Err(CommandError::WrongType { field, expected });
+            let base = base.as_ref().ok_or(CommandError::WrongType { field, expected })?;
+            let winner = values.iter().flatten().next();
+            if winner.is_none_or(|(_, entry)| self.has_seen(entry)) {
+                return self.set_from_base(base, &items, changes);
+            }
         }
-        let shown_items = shown.and_then(rows::items_of);
+        let shown_items = shown.filter(is_of_kind).and_then(rows::items_of);
         let mut containers = self
             .field
             .whole_values()
@@ -283,7 +268,7 @@ impl FieldWriter<'_> {
         let puts_before = changes.puts().len();
         let rest = self.field.rest();
         let mut traces = 0;
-        for (name, value) in items {
+        for &(name, value) in &items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
             let shown_value = shown_items.as_deref().map(|items| {
                 let found = items.binary_search_by_key(&name, |(other, _)| other);
@@ -306,6 +291,13 @@ impl FieldWriter<'_> {
             }
             let removes_before = changes.removes().len();
             let mut keys = self.replace(&register, key.clone(), changes);
+            let base_key = base
+                .as_ref()
+                .and_then(|base| self.key_by_base(base, &register, &key, (name, value)));
+            if let Some(base_key) = &base_key {
+                keys.retain(|other| *other != key && other != base_key);
+                keys.insert(0, base_key.clone());
+            }
             let (mut key, mut was_removed) = (key, false);
             if kind == Item::Element {
                 let removal = self.row.removal(&self.change.field, name);
@@ -327,7 +319,8 @@ impl FieldWriter<'_> {
                     .map_or(true, |all| all.iter().any(|one| one.had(name)))
                     || rest.binary_search_by_key(&name, |(other, _)| other).is_ok()
             };
-            if value != UNDEFINED || is_missing || was_removed || may_be_embedded() || self.field.is_seeded(name) {
+            let needs_marker = is_missing || was_removed || base_key.is_some();
+            if value != UNDEFINED || needs_marker || may_be_embedded() || self.field.is_seeded(name) {
                 put_once(keys, value, changes);
             } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
                 // A delete leaves no entry. The trace gives the row its time, keeps the start of
@@ -344,6 +337,10 @@ impl FieldWriter<'_> {
         if changes.puts().len() > puts_before {
             let is_needed = is_missing || default != empty && Item::of(default) == Some(kind);
             self.write_start(default, is_missing, is_needed, changes);
+            if let Some(base) = base.filter(|_| kind == Item::Property) {
+                let object = values.iter().flatten().find_map(|(value, _)| cbor::pairs(value));
+                self.write_rest(&object.unwrap_or(base.items), &items, changes);
+            }
         }
         Ok(())
     }
@@ -353,8 +350,11 @@ impl FieldWriter<'_> {
     /// That is also done below a whole value, because an undo or a restore may remove that value.
     /// `is_needed` is false if the default is the start that the operator implies.
     fn write_start(&self, default: &[u8], is_missing: bool, is_needed: bool, changes: &mut Changes) {
+        // The inputs of a form complete the items of others, whichever have arrived first.
+        let completes = is_needed && self.change.base.is_some();
         let is_written = match self.field.start() {
-            Ok(Some(start)) => is_missing && start.value != default,
+            Ok(Some(start)) => (is_missing || completes && !self.has_seen(start.entry)) && start.value != default,
+            Ok(None) if completes => true,
             Ok(None) => is_needed && (is_missing || self.field.whole_values().is_ok_and(|wholes| !wholes.is_empty())),
             Err(_) => false,
         };
@@ -383,7 +383,7 @@ impl FieldWriter<'_> {
 
         let is_shown = |entry: &Entry| match embedded_winner {
             // A marker holds no value that could be lost.
-            _ if rows::is_marker(entry) => could_see(entry),
+            _ if rows::is_marker(entry) || rows::is_fill(self.row, entry) => could_see(entry),
             Some(winner) => Candidate::of(entry).is_some_and(|one| one.equals(winner)),
             None => has_read(entry),
         };
@@ -395,7 +395,7 @@ impl FieldWriter<'_> {
                 // The embedded value that the entry has replaced must not return.
                 if released::is_bare_property(self.row, &entry.key) {
                     keys.extend(released::keys_with_digests(self.row, &self.field, entry));
-                } else if entry.key != key && !rows::is_of_pin(entry) {
+                } else if entry.key != key && !rows::is_of_pin(entry) && !rows::is_fill(self.row, entry) {
                     keys.push(entry.key.clone());
                 }
             }
@@ -410,7 +410,7 @@ impl FieldWriter<'_> {
     }
 
     /// Returns whether the caller is known to have had an entry.
-    fn has_seen(&self, entry: &Entry) -> bool {
+    pub(super) fn has_seen(&self, entry: &Entry) -> bool {
         self.change.seen.covers(entry) || self.writer.owns(entry)
     }
 

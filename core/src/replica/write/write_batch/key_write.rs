@@ -87,6 +87,7 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
         } => {
             // Of two writes of a key in one batch, the later one counts.
             changes.remove(live.filter(|entry| read.contains(&entry.dot) || is_new(entry)));
+            draft.ends.extend(ends_of_continued(siblings, read));
         }
         // A value that expires is a delayed delete, after which no loser may show.
         Write::Put { .. } if writer.expires.is_none() => {
@@ -109,6 +110,24 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
     }
     draft.apply(changes);
     Ok(())
+}
+
+/// Returns the ends of the subtotals that were read, and that their authors have continued since.
+fn ends_of_continued(siblings: &[Entry], read: &Context) -> Vec<Entry> {
+    let subtotals = siblings.iter().filter(|entry| entry.is_subtotal() && !is_new(entry));
+    let by_author = OrderedMap::from_iter(subtotals.map(|entry| (entry.dot.author, entry)));
+    let ends = read.subtotals().filter_map(|(dot, amount)| {
+        let present = by_author.get(&dot.author)?;
+        let earlier = Entry {
+            dot,
+            value: counter::encode(amount).into(),
+            ..Entry::clone(present)
+        };
+        (present.first_subtotal().n..present.dot.n)
+            .contains(&dot.n)
+            .then(|| earlier.to_end())
+    });
+    ends.collect()
 }
 
 /// Replaces the author's subtotal of a counter. Those of other authors stay: they go on counting
@@ -154,11 +173,12 @@ pub(super) fn count(draft: &Draft) -> Option<i64> {
 pub(super) fn finish(draft: &mut Draft, writer: &Writer<'_>) {
     let is_foreign = |entry: &&Entry| entry.is_subtotal() && !writer.owns(entry);
     let removed = Vec::from_iter(draft.removed.iter().filter(is_foreign));
-    if removed.is_empty() && (draft.hidden.is_empty() || draft.added().next().is_none()) {
+    if removed.is_empty() && draft.ends.is_empty() && (draft.hidden.is_empty() || draft.added().next().is_none()) {
         return;
     }
     let mut changes = Changes::default();
     removed.iter().for_each(|subtotal| changes.put_entry(subtotal.to_end()));
+    draft.ends.drain(..).for_each(|end| changes.put_entry(end));
     let ended = OrderedSet::from_iter(removed.iter().map(|entry| entry.dot.author));
     let counters = draft.entries.iter().filter(|entry| entry.is_subtotal());
     let firsts = OrderedMap::from_iter(counters.map(Entry::first_subtotal).map(|first| (first.author, first.n)));

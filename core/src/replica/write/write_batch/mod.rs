@@ -12,6 +12,7 @@ mod counts;
 mod draft;
 mod field_change;
 mod field_write;
+mod form_write;
 mod key_undo;
 mod key_write;
 mod needed_values;

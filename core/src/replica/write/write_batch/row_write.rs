@@ -233,6 +233,7 @@ fn set_beside_leftovers(
         field: name.into(),
         operation,
         default: None,
+        base: None,
         seen: Seen::Increments,
     };
     // The copies are new entries of this replica, which a later update would replace.

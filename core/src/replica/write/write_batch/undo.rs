@@ -10,7 +10,7 @@ use super::{
     undo_record::{Difference, Differences},
 };
 use crate::{
-    causality::Entry,
+    causality::{Entry, Key},
     rows::{self, Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
     time::Hlc,
 };
@@ -202,7 +202,8 @@ impl Undo<'_, '_> {
                     if has_ended && opposite != Total::default() {
                         self.keep(key);
                     } else if opposite != Total::default() {
-                        let added = add_to_subtotal(&self.draft.entries, key.clone(), opposite, &mut self.changes);
+                        let key = self.key_of_opposite(name, key, difference, opposite);
+                        let added = add_to_subtotal(&self.draft.entries, key, opposite, &mut self.changes);
                         added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
                     }
                 }
@@ -219,6 +220,21 @@ impl Undo<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the key of the subtotal that takes the opposite of some increments.
+    ///
+    /// A basis tells only the latest increments of a subtotal from those that it has seen. So if
+    /// another tab has counted since, the undo writes a correction. That never changes.
+    fn key_of_opposite(&self, field: &str, key: &Key, difference: &Difference, opposite: Total) -> Key {
+        let (added, present) = (Subtotal::of(&difference.added), Subtotal::of(self.draft.siblings(key)));
+        if RowKey::split_correction(key).is_some() {
+            self.row.subtotal(field, self.writer.last_event(), &self.draft.entries)
+        } else if opposite.increments < 0 && present.total.increments > added.total.increments {
+            RowKey::correction(key, added.revision)
+        } else {
+            key.clone()
+        }
     }
 
     /// Removes the entries that the batch has added to a register. With `puts_back`, the ones that
