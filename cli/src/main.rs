@@ -12,7 +12,6 @@ mod json;
 mod member;
 mod members;
 mod output;
-mod query;
 mod rows;
 mod stop_signal;
 mod takedown;

@@ -28,7 +28,6 @@ mod vector;
 
 pub use context::Context;
 pub(crate) use count_end::{END_EXPIRY, revivals_of, subtract_ends};
-pub(crate) use entry::LentEntry;
 pub use entry::{Entry, EntryRef};
 pub use equivocation::{Equivocation, Evidence};
 pub(crate) use event::is_update;

@@ -99,7 +99,7 @@ impl Replica {
     /// Answers a query of rows. Returns `None` if `values` has reported pending values, or if an
     /// index is not up to date yet. Each call does some milliseconds of work towards that.
     pub fn query(&self, query: &Query, values: ValueSource<'_>, now: Timestamp) -> Option<Page> {
-        self.queries.borrow_mut().query(&self.store, query, values, now)
+        self.indexes.borrow_mut().query(&self.store, query, values, now)
     }
 
     /// Iterates over the plain keys of a range with their winners, in key order.

@@ -164,7 +164,7 @@ impl Handle {
     }
 
     /// Returns the first page of a query of rows, and the [revision](Handle::revision) that it
-    /// shows. A scan or an index takes several steps, between which other tasks run.
+    /// shows. An index is built in slices, between which other tasks run.
     ///
     /// # Errors
     /// Fails with [`StoreError::ValueNotArrived`] if it would have to leave out a row of the first

@@ -61,13 +61,9 @@ export class RowFormat {
 
   /** Whether rows may be left out, so that the engine cannot count them. See `#tryRow`. */
   get mayLeaveOut(): boolean {
-    return this.definition.upgrades.size > 0 || this.mayRefuse;
-  }
-
-  /** As `mayLeaveOut`, for the rows that no upgrade converts. */
-  get mayRefuse(): boolean {
+    const { validator, upgrades } = this.definition;
     const isOutdated = this.#store.usedUpgrades?.isOutdated(this.#owner.collection);
-    return Boolean(this.definition.validator || isOutdated || this.hasLeftOut);
+    return Boolean(validator || upgrades.size > 0 || isOutdated || this.hasLeftOut);
   }
 
   /** Whether a row has been left out. One that a view lacks may then exist. */

@@ -41,7 +41,8 @@ export interface RowCell {
     /** Returns the stored fields that `row` does not show, and a copy must keep. */
     hiddenFields(cell: RowCell): Fields;
   };
-  /** A cache of the last position in a query, and the name of its order. */
+  /** A cache of the last prefix and position in a query, and the name of its index. */
+  prefix?: string;
   position?: string;
   index?: string;
 }

@@ -29,10 +29,10 @@ pub(super) fn check(device: &Device, rows: &[(&str, Row)], random: &mut Random) 
     };
     if random.chance(80) {
         let column = |field: &str, default| Column {
+            field: field.into(),
             default,
-            ..Column::of(field)
+            is_descending: false,
         };
-        query.is_declared = random.chance(50);
         query.columns = [column(TEXTS[0], Some(encode(&default))), column(COUNTER, None)].into();
         expected.sort_by_key(|(id, row)| (text(row).into_text().ok(), count(row), *id));
         if random.chance(50) {
@@ -73,7 +73,8 @@ fn all_pages(device: &Device, mut query: Query) -> Vec<(String, Row)> {
         );
         match page.last {
             None => return found,
-            Some(last) => query.continue_after(last),
+            Some(last) if query.reverse => query.until = last,
+            Some(last) => query.from = [&last[..], &[0]].concat(),
         }
     }
 }

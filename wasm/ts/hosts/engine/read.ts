@@ -1,9 +1,8 @@
-/** Executes the calls of the kind `read`. */
+/** Executes the calls of the kind `read` in a loaded store. */
 
 import { andThen } from '../../basics/platform/and-then.js';
 import type { WasmStore } from '../../gossipstore.js';
 import type { CallOfKind, RequestOf } from '../requests/host.js';
-import { queryRows, queryWhileLoading } from './row-page.js';
 
 export type ReadRequest = RequestOf<CallOfKind<'read'>>;
 
@@ -21,7 +20,7 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
     case 'scan':
       return store.scan(request);
     case 'query':
-      return queryRows(store, request);
+      return store.query(request);
     case 'unsent':
       return store.unsentRows(request.collection);
     case 'document':
@@ -44,13 +43,6 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
       // The compiler reports a missing case here.
       return request satisfies never;
   }
-}
-
-/** Returns the reply of a store that is not loaded, or `undefined` if it needs to be. */
-export async function readFromDisk(store: WasmStore, request: ReadRequest): Promise<unknown> {
-  if (request.call === 'get') return Promise.all(request.keys.map((key) => store.getWhileLoading(key)));
-  if (request.call === 'has') return (await store.getWhileLoading(request.key)) !== undefined;
-  return request.call === 'query' ? queryWhileLoading(store, request) : undefined;
 }
 
 /** Returns whether the reply waits until the state that it shows is durable. */

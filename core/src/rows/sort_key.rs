@@ -3,8 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::KeyRange;
-use crate::rows::cbor;
+use super::cbor;
 
 /// How many bytes of a value count for its order. It bounds the memory of an index.
 const SIGNIFICANT_BYTES_MAX: usize = 1024;
@@ -45,20 +44,6 @@ pub fn write_sort_key(value: Option<&[u8]>, out: &mut Vec<u8>) {
         (cbor::TAG, TAG_NEGATIVE_BIGINT, Some((.., digits)), _) => write_bigint(NEGATIVE_BIGINT, digits, 0xff, out),
         _ => write_escaped(OTHER, value, out),
     }
-}
-
-/// Returns the range of the sort keys that can be compared with one, if its type has an order. NaN
-/// and invalid dates are in no range.
-pub fn range_of_type(key: &[u8]) -> Option<KeyRange> {
-    let before_nan = |rank| [[rank].as_slice(), &[u8::MAX; 8]].concat();
-    let (first, until) = match *key.first()? {
-        FALSE | TRUE => (FALSE, [NUMBER].into()),
-        rank @ (NUMBER | DATE) => (rank, before_nan(rank)),
-        NEGATIVE_BIGINT | BIGINT => (NEGATIVE_BIGINT, [DATE].into()),
-        TEXT => (TEXT, [OTHER].into()),
-        _ => return None,
-    };
-    (*key < until[..]).then(|| ([first].into(), until))
 }
 
 /// Writes a float so that its bytes sort like the number. -0 equals 0, and NaN comes last.
