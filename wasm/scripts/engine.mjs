@@ -13,9 +13,10 @@ import { shrink } from './shrink.mjs';
 /** @typedef {keyof typeof ENGINES} Engine */
 
 const CRATES = ['core', 'net', 'protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
+const SCRIPTS = ['engine.mjs', 'import-names.ts', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'];
 const SOURCES = [
   ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
-  ...['engine.mjs', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'].map((name) => `wasm/scripts/${name}`),
+  ...SCRIPTS.map((name) => `wasm/scripts/${name}`),
   // The compiler's wrapper, and the versions of the compiler and of wasm-opt.
   ...['wasm/scripts/without-features.sh', 'scripts/versions.mjs', 'wasm/package.json'],
 ];

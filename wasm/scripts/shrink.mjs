@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Failure, kilobytes, run } from '../../scripts/console.mjs';
 import { npmBin } from '../../scripts/paths.mjs';
+import { withNumberedImports } from './import-names.ts';
 import { orderBySimilarity } from './similarity.mjs';
 import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
@@ -38,11 +39,11 @@ const CRATES_LISTED = 12;
 const FUNCTION_BYTES_MAX = 40_000;
 
 /**
- * Rewrites the wasm file. The names of the functions are a tenth of the download, so they are moved
- * to the file `symbols`. Prints the bytes of the largest crates.
- * @param {{ wasm: string, symbols: string }} paths
+ * Rewrites the wasm file and its bindings. The names of the functions are a tenth of the download,
+ * so they are moved to the file `symbols`. Prints the bytes of the largest crates.
+ * @param {{ wasm: string, bindings: string, symbols: string }} paths
  */
-export async function shrink({ wasm, symbols }) {
+export async function shrink({ wasm, bindings, symbols }) {
   const optimise = (label, passes) => run(label, npmBin('wasm-opt'), [...FEATURES, wasm, ...passes, '-o', wasm]);
   await optimise('smaller wasm', [...PASSES, '--debuginfo']);
   const named = readFileSync(wasm);
@@ -58,6 +59,10 @@ export async function shrink({ wasm, symbols }) {
   // The compiler writes a hash after each crate's name, as in `core[c7b3e8adeabab52f]::fmt`.
   const nameOf = (at) => functions[at].name.replace(/(?<=\w)\[[0-9a-f]+\]/g, '');
   writeFileSync(symbols, order.map((at, rank) => `${functions[rank].index} ${nameOf(at)}\n`).join(''));
+
+  const numbered = withNumberedImports(readFileSync(wasm), readFileSync(bindings, 'utf8'));
+  writeFileSync(wasm, numbered.wasm);
+  writeFileSync(bindings, numbered.bindings);
 
   const largest = crateSizes(named).slice(0, CRATES_LISTED);
   console.log(`  ${largest.map(([crate, bytes]) => `${crate} ${kilobytes(bytes)}`).join(', ')}`);
