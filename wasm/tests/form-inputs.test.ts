@@ -279,3 +279,59 @@ it.each([
   const row = await rows.get('r');
   expect([row?.field, row?.conflicts]).toEqual([saved, {}]);
 });
+
+describe('an item of an array keeps what has no input', () => {
+  const [nine, midnight] = [new Date(2027, 5, 1, 9), new Date(2027, 5, 1)];
+  const [ann, bob] = [
+    { name: 'Ann', amount: 1, unit: 'kg' },
+    { name: 'Bob', amount: 2, unit: 'g' },
+  ];
+  const cyd = { name: 'Cyd', amount: 5, unit: 'kg' };
+  const withId = (id: number, item: object) => ({ ...item, id });
+
+  it.each([
+    ['the first is removed', [nine, midnight], [midnight], [midnight]],
+    ['`null` is removed', [null, ''], [''], ['']],
+    ['one is appended', [nine, midnight], [midnight, midnight, 1], [nine, midnight, 1]],
+    ['one is prepended', [nine, midnight], [1, midnight, midnight], [1, nine, midnight]],
+    ['both ends are removed', [1, nine, midnight, 2], [midnight], [midnight]],
+  ])('among items that read alike, if %s', async (_, stored, field, expected) => {
+    const { form, read } = await alone(stored);
+    await form.save({ field });
+    expect(await read()).toEqual(expected);
+  });
+
+  it.each([
+    [
+      'it is edited to be like its neighbour',
+      [
+        { ...bob, name: 'Ann' },
+        { ...bob, amount: 3 },
+      ],
+      [withId(1, { ...bob, name: 'Ann' }), withId(2, { ...bob, amount: 3 })],
+    ],
+    [
+      'it is edited behind a new one',
+      [cyd, { ...ann, amount: 7 }, bob],
+      [cyd, withId(1, { ...ann, amount: 7 }), withId(2, bob)],
+    ],
+    ['it is removed beside a new one', [bob, cyd], [withId(2, bob), cyd]],
+  ])('and gives it to no other, if %s', async (_, field, expected) => {
+    const { form, read } = await alone([withId(1, ann), withId(2, bob)]);
+    form.initialize({ field: [ann, bob] });
+    await form.save({ field });
+    expect(await read()).toEqual(expected);
+  });
+});
+
+it('an untouched 0 does not bring back the old field of a value that was removed', async () => {
+  const store = await member();
+  const upgrade = { cents: { euros: (euros: number) => euros * 100 } };
+  const { rows } = await withRows(store, defineCollection(typed<{ cents?: number }>(), { upgrade }));
+  const old = await member();
+  await old.collection('rows').insert({ id: 'r', euros: 5 });
+  await meet(store, old);
+  await rows.update('r', { cents: undefined });
+  await rows.form((await rows.get('r')) as never).save({ cents: 0 });
+  expect((await rows.get('r'))?.cents).toBe(0);
+});

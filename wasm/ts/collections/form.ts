@@ -18,8 +18,9 @@ import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
 import { type Items, isOperator, type Origin } from './edit.js';
-import { isUnchanged, type StoredBase, withUntouched } from './form-inputs.js';
+import { isUnchanged, type StoredBase } from './form-inputs.js';
 import { itemsOf } from './item-edits.js';
+import { withUntouched } from './untouched.js';
 
 /** One call of `save`. */
 interface Save extends Origin {

@@ -50,7 +50,7 @@ export function resolveEdits(
       return isSet && !(stored === undefined && format.definition.defaults.has(name)) ? toEdit(name, stored) : edit;
     }
     if (upgrade && edit.kind === 'increment' && edit.origin?.items?.has(name))
-      return upgrade.recordsOfFill().map(([record, encodings]) => toEdit(record, encodings));
+      return upgrade.recordsOfFill(cell).map(([record, encodings]) => toEdit(record, encodings));
     const result = results.get(name);
     const validated = withOutput(edit, result, own(output, name));
     // The records of a form's `add` follow its `remove`.

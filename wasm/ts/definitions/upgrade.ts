@@ -92,15 +92,19 @@ export class Upgrade {
 
   /**
    * Returns the records of the 0 that an untouched input may have read. The field stays missing,
-   * so that this gives way to the old fields, too.
+   * so that this gives way to the old fields, too, unless they are replaced already.
    */
-  recordsOfFill(): [record: string, encodings: Uint8Array[]][] {
-    return Array.from(this.#conversions.keys(), (old) => [recordName(this.field, old), [FILL]]);
+  recordsOfFill(cell: RowCell | undefined): [record: string, encodings: Uint8Array[]][] {
+    return Array.from(this.#conversions.keys(), (old) => {
+      const record = recordName(this.field, old);
+      const replaced = cell ? siblingsOf(cell, old).filter(({ value }) => isReplaced(cell, record, value)) : [];
+      return [record, [...replaced.map(({ value }) => toBytes(value, FILES_ANYWHERE)), FILL]];
+    });
   }
 
   #fillIn(cell: RowCell): Sibling[] {
     const records = [...this.#conversions.keys()].flatMap((old) => siblingsOf(cell, recordName(this.field, old)));
-    const fill = records.find(({ value }) => areEqual(value, [FILL]));
+    const fill = records.find(({ value }) => Array.isArray(value) && areEqual(value.at(-1), FILL));
     return fill ? [{ ...fill, value: 0 }] : [];
   }
 
