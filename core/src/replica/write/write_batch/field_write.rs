@@ -6,7 +6,6 @@ use super::{
     CommandError, FieldChange, FieldOperation,
     counts::SeenCounts,
     draft::{Changes, Writer},
-    form_write::Base,
 };
 use crate::{
     causality::{Entry, Key, counter},
@@ -23,6 +22,20 @@ use crate::{
 /// How many traces of deleted items a field keeps. Without a bound, a set would grow with each
 /// element that it ever had.
 const TRACES_MAX: usize = 64;
+
+/// The parsed [`FieldChange::base`].
+pub(super) struct Base<'a> {
+    pub(super) kind: Item,
+    /// Sorted by their encoded names.
+    pub(super) items: Vec<Pair<'a>>,
+}
+
+impl<'a> Base<'a> {
+    fn parse(kind: Item, value: &'a [u8]) -> Result<Self, CommandError> {
+        let items = rows::items_of(value).filter(|_| Item::of(value) == Some(kind));
+        items.map(|items| Self { kind, items }).ok_or(CommandError::Malformed)
+    }
+}
 
 /// Makes the changes for one field.
 pub(super) struct FieldWriter<'a> {

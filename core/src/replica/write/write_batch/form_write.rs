@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::{
     CommandError, FieldOperation,
     draft::Changes,
-    field_write::{FieldWriter, item_key},
+    field_write::{Base, FieldWriter, item_key},
 };
 use crate::{
     causality::{Entry, Key},
@@ -15,20 +15,6 @@ use crate::{
         cbor::{self, Pair, UNDEFINED},
     },
 };
-
-/// The parsed [`FieldChange::base`](super::FieldChange::base).
-pub(super) struct Base<'a> {
-    kind: Item,
-    /// Sorted by their encoded names.
-    pub(super) items: Vec<Pair<'a>>,
-}
-
-impl<'a> Base<'a> {
-    pub(super) fn parse(kind: Item, value: &'a [u8]) -> Result<Self, CommandError> {
-        let items = rows::items_of(value).filter(|_| Item::of(value) == Some(kind));
-        items.map(|items| Self { kind, items }).ok_or(CommandError::Malformed)
-    }
-}
 
 impl FieldWriter<'_> {
     /// Sets the whole value, because this replica has given the field another type since.
