@@ -92,6 +92,8 @@ it('does not go back to the state of a replaced leader that runs again', async (
     navigator.locks.request = ((...args: unknown[]) => request(...args).catch(delay)) as never;
   });
   await open(first, 'list');
+  // The writes of the opening end first. A tab that freezes in a transaction blocks the database.
+  await set(first, 'opened', 1);
   const resume = await freeze(first);
   // Each of them asks all tabs for the leader.
   const others = [await tab(), await tab()];

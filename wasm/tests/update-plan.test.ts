@@ -24,7 +24,7 @@ const subscribed = (changes?: Partial<RowCell>): Knowledge => {
 };
 const CONFLICT = { conflicts: { n: [1, 2].map((value) => ({ value, by: 'ada', at: 0 })) } };
 const FORM: Origin = { opened: cell({ version: 'opened' }) };
-const FORM_OF_ITEMS: Origin = { ...FORM, items: new Map([['n', { operators: [add('a')] }]]) };
+const FORM_OF_ITEMS: Origin = { ...FORM, items: new Map([['n', { operators: [add('a')], base: new Set('a') }]]) };
 
 interface Given {
   readonly definition?: keyof typeof DEFINITIONS;
@@ -65,7 +65,7 @@ const CASES: [name: string, change: unknown, given: Given, plan: string][] = [
   ['a form beside a subscriber', confirmed(2), { origin: FORM, known: subscribed() }, 'send: confirm over opened, shows 2'],
   ['items of a form', new Set('a'), { origin: FORM_OF_ITEMS }, 'readFirst'],
   ['items of a missing field', new Set('a'), { origin: FORM_OF_ITEMS, known: subscribed({ values: {} }) }, 'send: add over opened, shows [object Set]'],
-  ['items of another type', new Set('a'), { origin: FORM_OF_ITEMS, known: subscribed(), isBusy: true }, 'guessThenRead: set over opened, shows [object Set]'],
+  ['items of another type', new Set('a'), { origin: FORM_OF_ITEMS, known: subscribed(), isBusy: true }, 'guessThenRead: add over opened, shows nothing'],
   ['a validator', 2, { definition: 'validated' }, 'readFirst'],
   ['a validator without a subscriber', 2, { definition: 'validated', known: { shown: cell() } }, 'readFirst'],
   ['a validator and a subscriber', 2, { definition: 'validated', known: subscribed() }, 'send: set over now, shows 2'],
