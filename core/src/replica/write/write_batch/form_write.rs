@@ -43,7 +43,7 @@ impl FieldWriter<'_> {
     /// Returns the key for a property that is a fill, or that names its value in the base.
     ///
     /// A concurrent object that only keeps that value is then no conflict, even if it has arrived
-    /// first. A property that has a digest already gets no second one, or each save would add a key.
+    /// first. A property with a digest gets no second one, or each save would add a key.
     pub(super) fn key_by_base(
         &self,
         base: &Base<'_>,
