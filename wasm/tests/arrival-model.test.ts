@@ -25,13 +25,13 @@ const FIELDS: Record<string, Record<'stored' | 'edited' | 'updated', unknown[]> 
   tags: {
     stored: [new Set(['a', 'b'])],
     empty: new Set(),
-    edited: [new Set(['a']), new Set(['red']), new Set(['a', 'b', 'blue'])],
+    edited: [new Set(['a']), new Set(), new Set(['red']), new Set(['a', 'b', 'blue'])],
     updated: [add('red'), remove('a'), undefined, null],
   },
   address: {
     stored: [{ city: 'Bonn', zip: '53111' }],
     empty: { city: '', zip: '', floor: 0 },
-    edited: [{ city: 'Beuel' }, { city: 'Faro' }, { zip: '8000' }, { floor: 2 }],
+    edited: [{ city: 'Beuel' }, { city: 'Faro' }, { zip: '8000' }, { zip: undefined }, { floor: 2 }],
     updated: [
       assign({ city: 'Porto', zip: '4000' }),
       assign({ floor: 3 }),

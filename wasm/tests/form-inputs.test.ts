@@ -168,7 +168,7 @@ describe.each([
   const SCHEMA = z.object({
     title: z.string().optional(),
     cents: z.number().optional(),
-    tags: z.set(z.string()).optional(),
+    tags: z.set(z.string()).nullish(),
     size: z.object({ h: z.number(), w: z.number() }).optional(),
     box: z.object({ h: z.number(), w: z.number().optional() }).optional(),
     address: z.object({ city: z.string(), zip: z.string() }).nullish(),
@@ -213,6 +213,20 @@ describe.each([
     ['a missing set', {}, { tags: new Set(['red']) }, { tags: new Set(['blue']) }, { tags: new Set(['blue', 'red']) }],
     ['a removed set', { tags: new Set('a') }, { tags: undefined }, { tags: new Set('ab') }, { tags: new Set('b') }],
     [
+      'a set that both remove from',
+      { tags: new Set('ab') },
+      { tags: undefined },
+      { tags: new Set('a') },
+      { tags: new Set() },
+    ],
+    [
+      'an object that loses a property',
+      { box: { h: 1, w: 2 } },
+      { box: undefined },
+      { box: { h: 1 } },
+      { box: { h: 1 } },
+    ],
+    [
       'a removed object',
       { address: ADDRESS },
       { address: undefined },
@@ -234,6 +248,16 @@ describe.each([
     const address = { ...ADDRESS, city: 'Beuel' };
     const result = await saveBoth({ address: ADDRESS }, { address: null }, { address });
     expect(result).toEqual([{ address: null }, { address: [null, address] }]);
+  });
+
+  it.each([
+    ['gains an element', new Set('abc')],
+    ['loses an element', new Set('a')],
+    ['does both', new Set('bc')],
+    ['is emptied', new Set()],
+  ])('a set that %s is in conflict with `null`', async (_, tags) => {
+    const result = await saveBoth({ tags: new Set('ab') }, { tags: null }, { tags });
+    expect(result).toEqual([{ tags: null }, { tags: [null, tags] }]);
   });
 
   it('an untouched 0 gives way to the old field of an upgrade', async () => {

@@ -329,7 +329,7 @@ impl<'a> Field<'a> {
     }
 
     /// Iterates over the markers and traces of removed elements, each with the hash of its element.
-    fn removals(&self) -> impl Iterator<Item = (&'a str, &'a Entry)> {
+    pub(super) fn removals(&self) -> impl Iterator<Item = (&'a str, &'a Entry)> {
         self.parts().iter().filter_map(|entry| match self.part(entry) {
             Part::Removal(hash) if is_marker(entry) => Some((hash, entry)),
             _ => None,
@@ -374,27 +374,27 @@ impl<'a> Field<'a> {
         };
         let whole = wholes.iter().find(|one| Item::of(one.value) == Some(kind));
         let container = self.containers(kind, whole.map_or(&[], core::slice::from_ref))?.pop();
-        let rest = if kind == Item::Property && whole.is_none() {
-            self.rest()
-        } else {
-            Vec::new()
-        };
+        let mut rest = whole.is_none().then(|| self.rest(kind)).flatten();
+        // The removal of a set removes its elements. Half an object would be invalid.
+        if kind == Item::Element && wholes.is_empty() {
+            rest.iter_mut().for_each(Vec::clear);
+        }
         let mut items = Vec::new();
         for (name, register) in self.items(kind, container.as_ref()) {
             // The removal of the object leaves reminders, which remove no property of a rest.
-            let is_of_rest = || rest.binary_search_by(|(other, _)| other[..].cmp(&name)).is_ok();
-            if !(register.entries.iter().all(|entry| is_of_pin(entry)) && is_of_rest()) {
+            let has_name = |rest: &[Pair<'_>]| rest.binary_search_by(|(other, _)| other[..].cmp(&name)).is_ok();
+            if !(register.entries.iter().all(|entry| is_of_pin(entry)) && rest.as_deref().is_some_and(has_name)) {
                 items.push((name, register.values()?));
             }
         }
         // Markers and traces alone change a whole value, and show the start of a missing field.
         let has_items = !items.is_empty() || kind == Item::Element && self.removals().next().is_some();
         let is_shown = container.is_some() && (wholes.is_empty() || whole.is_some() && has_items);
-        if !is_shown && items.iter().all(|(_, values)| values.is_empty()) {
+        if !is_shown && rest.is_none() && items.iter().all(|(_, values)| values.is_empty()) {
             return Ok(Vec::new());
         }
         let mut kept = container.map_or_default(|container| container.items);
-        if !rest.is_empty() && items.iter().any(|(_, values)| !values.is_empty()) {
+        if let Some(rest) = rest {
             kept.splice(..0, rest);
             kept.sort_by_key(|(name, _)| *name);
             kept.dedup_by_key(|(name, _)| *name);
@@ -414,11 +414,7 @@ impl<'a> Field<'a> {
                 Some((&name[..], candidate.value))
             }));
             pairs.sort_unstable();
-            let value = match kind {
-                Item::Property => cbor::encode_map(&pairs),
-                Item::Element => cbor::encode_set(&pairs),
-            };
-            (value.into(), entry)
+            (kind.encode(&pairs).into(), entry)
         });
         Ok(variants.collect())
     }
@@ -459,6 +455,14 @@ impl Item {
         match cbor::head(value)? {
             (cbor::MAP, ..) => Some(Self::Property),
             _ => cbor::is_set(value).then_some(Self::Element),
+        }
+    }
+
+    /// Encodes sorted items as an object or a set.
+    pub(crate) fn encode(self, items: &[Pair<'_>]) -> Vec<u8> {
+        match self {
+            Self::Property => cbor::encode_map(items),
+            Self::Element => cbor::encode_set(items),
         }
     }
 }

@@ -1,31 +1,47 @@
-//! The *rest* of an object: the properties that a merge has left as they were (PROTOCOL.md,
+//! The *rest* of an object or a set: the items that a form has left as they were (PROTOCOL.md,
 //! "Writing a row").
 //!
-//! A form saves a whole object, but writes only the changed properties as items. If a concurrent
-//! write removes the object, the rest keeps it whole.
+//! A form saves a whole value, but writes only the changed items. If a concurrent write removes the
+//! value, the rest keeps it whole.
 
 use alloc::vec::Vec;
 
-use super::{
-    Field, Fields, Item, Part, Place, RowKey,
-    cbor::{self, Pair},
-    is_inert,
-};
+use super::{Field, Fields, Item, Part, Place, RowKey, cbor::Pair, is_inert, items_of, key::removal_hash};
 use crate::{
     causality::{Entry, Value},
     files::Reference,
 };
 
 impl<'a> Field<'a> {
-    /// Returns the properties of all rests, sorted. Of concurrent ones, the latest counts.
-    pub(crate) fn rest(&self) -> Vec<Pair<'a>> {
-        let rests = self
-            .entries_of(Part::Rest)
-            .filter_map(|entry| cbor::pairs(entry.value.loaded()?));
-        let mut pairs = Vec::from_iter(rests.flatten());
-        pairs.sort_by_key(|(name, _)| *name);
-        pairs.dedup_by_key(|(name, _)| *name);
-        pairs
+    /// Returns the items of all rests of a kind, sorted. Of concurrent ones, the latest counts.
+    /// `None` if there is no rest, or no item that it could complete.
+    pub(crate) fn rest(&self, kind: Item) -> Option<Vec<Pair<'a>>> {
+        let stored = self.entries_of(Part::Rest).filter_map(|entry| entry.value.loaded());
+        let rests = Vec::from_iter(stored.filter(|value| Item::of(value) == Some(kind)));
+        if rests.is_empty() || !self.has_set_item(kind) {
+            return None;
+        }
+        let mut items = Vec::from_iter(rests.into_iter().filter_map(|value| items_of(value)).flatten());
+        items.sort_by_key(|(name, _)| *name);
+        items.dedup_by_key(|(name, _)| *name);
+        if kind == Item::Element {
+            // The keys are sorted, and so are their hashes.
+            let removed = Vec::from_iter(self.removals().map(|(hash, _)| hash));
+            items.retain(|(name, _)| removed.is_empty() || removed.binary_search(&&*removal_hash(name)).is_err());
+        }
+        Some(items)
+    }
+
+    /// Returns whether an item of this kind has a value or a marker.
+    fn has_set_item(&self, kind: Item) -> bool {
+        self.parts().iter().any(|entry| {
+            let is_of_kind = match self.part(entry) {
+                Part::Property(_) => kind == Item::Property,
+                Part::Text(_) | Part::Number(_) | Part::Removal(_) => kind == Item::Element,
+                _ => false,
+            };
+            is_of_kind && !is_inert(entry)
+        })
     }
 
     /// Iterates over the rests that have replaced values, each with the value that it should have.
@@ -33,23 +49,22 @@ impl<'a> Field<'a> {
     fn stale_rests(&self) -> impl Iterator<Item = (&'a Entry, Option<Value>)> {
         self.entries_of(Part::Rest).filter_map(|rest| {
             let stored = rest.value.loaded()?;
-            let items = self.items(Item::Property, None);
-            let latest = |at: usize| items[at].1.entries.iter().find(|entry| !is_inert(entry));
-            if (0..items.len()).all(|at| latest(at).is_none()) {
+            let kind = Item::of(stored)?;
+            if !self.has_set_item(kind) {
                 return Some((rest, None));
             }
+            let items = self.items(kind, None);
+            let latest = |at: usize| items[at].1.latest();
             let values = self.values().ok()?;
-            let shown = values
-                .iter()
-                .find_map(|(value, _)| cbor::pairs(value))
-                .unwrap_or_default();
-            let pairs = cbor::pairs(stored)?.into_iter().filter_map(|(name, _)| {
+            let shown = values.iter().find(|(value, _)| Item::of(value) == Some(kind));
+            let shown = shown.and_then(|(value, _)| items_of(value)).unwrap_or_default();
+            let pairs = items_of(stored)?.into_iter().filter_map(|(name, _)| {
                 let item = items.binary_search_by(|(other, _)| other[..].cmp(name)).ok();
                 let is_set_later = item.and_then(latest).is_some_and(|entry| entry.hlc > rest.hlc);
                 let at = shown.binary_search_by_key(&name, |(other, _)| other).ok()?;
                 (!is_set_later).then_some(shown[at])
             });
-            let wanted = rest_of(pairs);
+            let wanted = rest_of(kind, pairs);
             (wanted != *stored).then_some((rest, Some(wanted)))
         })
     }
@@ -70,8 +85,8 @@ pub(crate) fn stale_rests(row: &RowKey, entries: &[Entry]) -> Vec<(Entry, Option
     stale
 }
 
-/// Encodes sorted properties as a rest. A file is kept only by its item.
-pub(crate) fn rest_of<'a>(properties: impl Iterator<Item = Pair<'a>>) -> Value {
-    let pairs = Vec::from_iter(properties.filter(|(_, value)| Reference::parse(value).is_none()));
-    cbor::encode_map(&pairs).into()
+/// Encodes sorted items as a rest. A file is kept only by its item.
+pub(crate) fn rest_of<'a>(kind: Item, items: impl Iterator<Item = Pair<'a>>) -> Value {
+    let pairs = Vec::from_iter(items.filter(|(_, value)| Reference::parse(value).is_none()));
+    kind.encode(&pairs).into()
 }

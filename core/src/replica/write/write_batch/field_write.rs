@@ -269,7 +269,9 @@ impl FieldWriter<'_> {
                 return self.set_from_base(base, &items, changes);
             }
         }
+        // A form that removes an item must say so, even if the whole value was removed meanwhile.
         let shown_items = shown.filter(is_of_kind).and_then(rows::items_of);
+        let is_removed_for_form = |value: &[u8]| is_missing && base.is_some() && value == UNDEFINED;
         let mut containers = self
             .field
             .whole_values()
@@ -279,14 +281,12 @@ impl FieldWriter<'_> {
             containers.retain(|_| !is_missing);
         }
         let puts_before = changes.puts().len();
-        let rest = self.field.rest();
+        let rest = self.field.rest(kind).unwrap_or_default();
         let mut traces = 0;
         for &(name, value) in &items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
-            let shown_value = shown_items.as_deref().map(|items| {
-                let found = items.binary_search_by_key(&name, |(other, _)| other);
-                found.map_or(UNDEFINED, |at| items[at].1)
-            });
+            let shown_value = shown_items.as_deref().filter(|_| !is_removed_for_form(value));
+            let shown_value = shown_value.map(|items| value_of(items, name).unwrap_or(UNDEFINED));
             let mut register = Register::find(self.row, self.field.entries, &key);
             let (winner, others) = containers.as_deref().unwrap_or_default().split_first().unzip();
             register
@@ -330,9 +330,9 @@ impl FieldWriter<'_> {
                 containers
                     .as_ref()
                     .map_or(true, |all| all.iter().any(|one| one.had(name)))
-                    || rest.binary_search_by_key(&name, |(other, _)| other).is_ok()
+                    || value_of(&rest, name).is_some()
             };
-            let needs_marker = is_missing || was_removed || base_key.is_some();
+            let needs_marker = is_missing || was_removed || base.is_some();
             if value != UNDEFINED || needs_marker || may_be_embedded() || self.field.is_seeded(name) {
                 put_once(keys, value, changes);
             } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
@@ -350,9 +350,10 @@ impl FieldWriter<'_> {
         if changes.puts().len() > puts_before {
             let is_needed = is_missing || default != empty && Item::of(default) == Some(kind);
             self.write_start(default, is_missing, is_needed, changes);
-            if let Some(base) = base.filter(|_| kind == Item::Property) {
-                let object = values.iter().flatten().find_map(|(value, _)| cbor::pairs(value));
-                self.write_rest(&object.unwrap_or(base.items), &items, changes);
+            if let Some(base) = base {
+                let present = values.iter().flatten().map(|(value, _)| &**value).find(is_of_kind);
+                let present = present.and_then(rows::items_of);
+                self.write_rest(kind, &present.unwrap_or(base.items), &items, changes);
             }
         }
         Ok(())
@@ -493,6 +494,12 @@ pub(super) fn add_to_subtotal(entries: &[Entry], key: Key, change: Total, change
     changes.put(key, &Subtotal::of(siblings).plus(change)?);
     changes.remove(siblings);
     Some(())
+}
+
+/// Returns the value of an item among sorted ones.
+pub(super) fn value_of<'a>(sorted: &[Pair<'a>], name: &[u8]) -> Option<&'a [u8]> {
+    let at = sorted.binary_search_by_key(&name, |(other, _)| other).ok()?;
+    Some(sorted[at].1)
 }
 
 /// Puts a value under the first key, and markers under the others.

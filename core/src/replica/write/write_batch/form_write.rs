@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::{
     CommandError, FieldOperation,
     draft::Changes,
-    field_write::{Base, FieldWriter, item_key},
+    field_write::{Base, FieldWriter, item_key, value_of},
 };
 use crate::{
     causality::{Entry, Key},
@@ -64,20 +64,13 @@ impl FieldWriter<'_> {
         is_named.then(|| self.row.with_digest(key, &rows::digest(before)))
     }
 
-    /// Stores the properties of an object that the given ones leave as they are.
-    pub(super) fn write_rest(&self, object: &[Pair<'_>], given: &[Pair<'_>], changes: &mut Changes) {
+    /// Stores the items of an object or a set that the given ones leave as they are.
+    pub(super) fn write_rest(&self, kind: Item, items: &[Pair<'_>], given: &[Pair<'_>], changes: &mut Changes) {
         let is_kept =
             |(name, value): &Pair<'_>| *value != UNDEFINED && value_of(given, name).is_none_or(|other| other == *value);
-        let rest = rows::rest_of(object.iter().copied().filter(is_kept));
+        let rest = rows::rest_of(kind, items.iter().copied().filter(is_kept));
         let earlier = self.field.entries_of(Part::Rest);
         changes.remove(earlier.filter(|entry| self.writer.could_see(&entry.dot)));
-        if *rest != *cbor::EMPTY_MAP {
-            changes.put(self.row.rest(&self.change.field), &rest);
-        }
+        changes.put(self.row.rest(&self.change.field), &rest);
     }
-}
-
-fn value_of<'a>(sorted: &[Pair<'a>], name: &[u8]) -> Option<&'a [u8]> {
-    let at = sorted.binary_search_by_key(&name, |(other, _)| other).ok()?;
-    Some(sorted[at].1)
 }
