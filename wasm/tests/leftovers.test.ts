@@ -2,6 +2,7 @@
 import { type GossipStore, increment } from '@gossipstore/core';
 import { addMember, connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
+import { XmlElement, XmlText } from 'yjs';
 import { skipTime } from './cards.js';
 import { editor, noteOf, schema, storedUpdates, textOf } from './notes.js';
 import { meet, member, open, temporaryFolder } from './store.js';
@@ -162,6 +163,52 @@ it('brings text back once if two devices restore one backup', async () => {
   await Promise.all([ada.restore(backup), ben.restore(backup)]);
   await meet(ada, ben);
   expect(await textOf(ada)).toBe('Soup. ');
+});
+
+it.each([
+  ['the same text', [0, 10], [0, 10]],
+  ['overlapping texts', [0, 10], [6, 11]],
+  ['a text and its middle', [0, 17], [6, 4]],
+  ['different texts', [0, 5], [11, 6]],
+] as const)('brings text back once if two devices have deleted %s, typed and restored', async (_, adas, bens) => {
+  const [ada, ben] = [await member({ schema }), await member({ schema })];
+  const mine = (await editor(ada)).text;
+  mine.insert(0, 'Soup. Tea. Bread.');
+  const backup = await ada.export();
+  await meet(ada, ben);
+  const theirs = (await editor(ben)).text;
+  for (let round = 0; round < 2; round += 1) {
+    mine.delete(...adas);
+    mine.insert(0, 'Rice.');
+    theirs.delete(...bens);
+    theirs.insert(theirs.length, 'Milk.');
+    await Promise.all([ada.restore(backup), ben.restore(backup)]);
+    await meet(ada, ben);
+    await expect.poll(() => [String(mine), String(theirs)]).toEqual(['Soup. Tea. Bread.', 'Soup. Tea. Bread.']);
+    expect(await textOf(ben)).toBe('Soup. Tea. Bread.');
+  }
+});
+
+it('keeps what each has typed into a paragraph that two devices have restored', async () => {
+  const [ada, ben] = [await member({ schema }), await member({ schema })];
+  const mine = (await editor(ada)).doc.getXmlFragment('page');
+  const paragraph = new XmlElement('p');
+  paragraph.insert(0, [new XmlText('Soup.')]);
+  mine.insert(0, [paragraph]);
+  const backup = await ada.export();
+  mine.delete(0);
+  await meet(ada, ben);
+  const { doc, text } = await editor(ben);
+  const theirs = doc.getXmlFragment('page');
+  text.insert(0, 'Milk.');
+  await Promise.all([ada.restore(backup), ben.restore(backup)]);
+  await expect.poll(() => [mine.length, theirs.length]).toEqual([1, 1]);
+  ((mine.get(0) as XmlElement).get(0) as XmlText).insert(5, 'Tea.');
+  ((theirs.get(0) as XmlElement).get(0) as XmlText).insert(5, 'Rice.');
+  await Promise.all([noteOf(ada), noteOf(ben)]);
+  await meet(ada, ben);
+  expect((await textOf(ada)).match(/\w+/g)?.sort()).toEqual(['Rice', 'Soup', 'Tea']);
+  await expect.poll(() => String(mine)).toBe(String(theirs));
 });
 
 it('leaves no text of a deleted row that another device has scrubbed meanwhile', async () => {

@@ -1,5 +1,6 @@
 /** Reads a Yjs document whose structure only the application knows. */
-import { AbstractType, Text, XmlElement, XmlFragment, Array as YArray, Map as YMap } from 'yjs';
+import { AbstractType, Text, XmlElement, Array as YArray, Map as YMap } from 'yjs';
+import { holdsText } from './shared-types.js';
 import { load } from './updates.js';
 
 /** The names of a line break in HTML, Tiptap and ProseMirror. */
@@ -46,13 +47,6 @@ export function isSameContent(one: readonly Uint8Array[], other: readonly Uint8A
       JSON.stringify(read(updates, Root).children.filter(({ children }) => children.length > 0));
     return rootsOf(one) === rootsOf(other);
   });
-}
-
-/** Returns whether somebody can type into a value, or into a part of it. */
-export function holdsText(value: unknown): boolean {
-  if (value instanceof YMap) return [...value.values()].some(holdsText);
-  if (value instanceof YArray) return value.toArray().some(holdsText);
-  return value instanceof Text || value instanceof XmlFragment;
 }
 
 function read(updates: readonly Uint8Array[], Root: typeof Text | typeof YArray): ContentNode {

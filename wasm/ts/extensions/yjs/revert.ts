@@ -9,8 +9,10 @@ import {
   snapshot,
   UndoManager,
 } from 'yjs';
-import { holdsText, readsLike } from './content.js';
+import { readsLike } from './content.js';
+import { restoringClient } from './restored-copies.js';
 import { clientFor } from './seed.js';
+import { holdsText } from './shared-types.js';
 import { applyAll, load } from './updates.js';
 
 /**
@@ -38,7 +40,7 @@ export function revert(backup: readonly Uint8Array[], later: readonly Uint8Array
   // Updates of the backup may have waited for later ones.
   applyAll(doc, [...later, ...backup]);
   // Two devices that restore the same document then make the same edit, which counts once.
-  doc.clientID = clientFor(Uint8Array.from([...before, ...encodeSnapshot(snapshot(doc))]));
+  doc.clientID = restoringClient(doc, clientFor(Uint8Array.from([...before, ...encodeSnapshot(snapshot(doc))])));
   let update: Uint8Array | undefined;
   doc.once('update', (undone) => (update = undone));
   history.undo();

@@ -1,6 +1,16 @@
 /** Applies and merges sets of Yjs updates, which may have gaps or be malformed. */
-import { applyUpdate, Doc, decodeStateVector, diffUpdate, encodeStateAsUpdate, encodeStateVector, transact } from 'yjs';
+import {
+  applyUpdate,
+  Doc,
+  decodeStateVector,
+  diffUpdate,
+  encodeStateAsUpdate,
+  encodeStateVector,
+  type Transaction,
+  transact,
+} from 'yjs';
 import { Coverage } from './coverage.js';
+import { dropRepeatedCopies } from './restored-copies.js';
 
 /** Bounds the time for hostile updates. Honest ones need a second round only behind a gap. */
 const ROUNDS_MAX = 16;
@@ -41,7 +51,11 @@ export function applyAll(doc: Doc, updates: readonly Uint8Array[], origin: unkno
       last = String(vector);
     }
   };
-  if (waiting.length > 0) transact(doc, applyUntilStable, origin, false);
+  const apply = (transaction: Transaction) => {
+    applyUntilStable();
+    dropRepeatedCopies(transaction);
+  };
+  if (waiting.length > 0) transact(doc, apply, origin, false);
   return { waiting, malformed };
 }
 
