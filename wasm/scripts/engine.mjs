@@ -13,7 +13,7 @@ import { shrink } from './shrink.mjs';
 /** @typedef {keyof typeof ENGINES} Engine */
 
 const CRATES = ['core', 'net', 'protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
-const SCRIPTS = ['engine.mjs', 'import-names.ts', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'];
+const SCRIPTS = ['engine.mjs', 'import-names.ts', 'local-numbers.ts', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'];
 const SOURCES = [
   ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
   ...SCRIPTS.map((name) => `wasm/scripts/${name}`),
@@ -32,6 +32,9 @@ const PUBLISHED_FLAGS = [
   // Instances of a generic function look alike and compress well, unless they are inlined into
   // callers with different stack frames.
   '-Cllvm-args=--inline-max-stacksize=16',
+  // A struct is moved in pieces of 16 bytes instead of 8, up to the same 32 bytes. Vectorised loops
+  // would be longer.
+  ...['-Ctarget-feature=+simd128', '-Cllvm-args=--max-store-memcpy=2', '-Cno-vectorize-slp', '-Cno-vectorize-loops'],
   // Features that libp2p turns on and a page does not need. The tables of curve25519-dalek save
   // less than a millisecond for each connection. libp2p's Noise uses neither AES nor BLAKE2.
   ...['precomputed-tables', 'use-aes-gcm', 'use-blake2'].map((feature) => `--cfg=without="${feature}"`),

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { Failure, kilobytes, run } from '../../scripts/console.mjs';
 import { npmBin } from '../../scripts/paths.mjs';
 import { withNumberedImports } from './import-names.ts';
+import { withAlignedLocals } from './local-numbers.ts';
 import { orderBySimilarity } from './similarity.mjs';
 import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
@@ -26,6 +27,8 @@ const PASSES = [
   // The lowest addresses are the end of Rust's stack, which is only reached by an overflow.
   ...['--low-memory-unused', '--zero-filled-memory'],
   '-Oz',
+  // Alignments are only hints. With the same one everywhere, similar code differs less.
+  '--dealign',
 ];
 
 /** How many crates are listed with their sizes. */
@@ -50,7 +53,7 @@ export async function shrink({ wasm, bindings, symbols }) {
 
   // Brotli needs fewer bits to refer to nearby bytes. wasm-opt sorts functions only by name, so
   // each is named after its new index.
-  const functions = functionsOf(named);
+  const functions = functionsOf(withAlignedLocals(named));
   const order = orderBySimilarity(functions.map(({ body }) => body));
   const names = [];
   for (const [rank, at] of order.entries()) names[at] = `f${String(rank).padStart(6, '0')}`;
@@ -60,7 +63,7 @@ export async function shrink({ wasm, bindings, symbols }) {
   const nameOf = (at) => functions[at].name.replace(/(?<=\w)\[[0-9a-f]+\]/g, '');
   writeFileSync(symbols, order.map((at, rank) => `${functions[rank].index} ${nameOf(at)}\n`).join(''));
 
-  const numbered = withNumberedImports(readFileSync(wasm), readFileSync(bindings, 'utf8'));
+  const numbered = withNumberedImports(withAlignedLocals(readFileSync(wasm)), readFileSync(bindings, 'utf8'));
   writeFileSync(wasm, numbered.wasm);
   writeFileSync(bindings, numbered.bindings);
 

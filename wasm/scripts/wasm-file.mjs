@@ -1,15 +1,15 @@
-// Reads and renames the functions of a wasm file (WebAssembly Core Specification, section 5).
+// Reads, renames and replaces the functions of a wasm file (WebAssembly Core Specification, section 5).
 
 const HEADER_BYTES = 8;
 /** The kinds of sections. */
-const [CUSTOM, IMPORT, CODE] = [0, 2, 10];
+const [CUSTOM, TYPE, IMPORT, DECLARATION, CODE] = [0, 1, 2, 3, 10];
 /** The kinds of imports. */
 const [FUNCTION, TABLE, MEMORY, GLOBAL] = [0, 1, 2, 3];
 /** The part of the name section that has the names of functions. */
 const FUNCTION_NAMES = 1;
 
 /** Reads numbers and strings from the bytes of a wasm file. */
-class Reader {
+export class Reader {
   #bytes;
   at;
 
@@ -80,6 +80,28 @@ export function functionsOf(wasm) {
   }));
 }
 
+/** Returns the number of parameters of each function, in the order of {@link functionsOf}. */
+export function parameterCounts(wasm) {
+  const list = (wanted, read) => {
+    const reader = new Reader([...sections(wasm)].find(({ kind }) => kind === wanted).contents);
+    return Array.from({ length: reader.number() }, () => read(reader));
+  };
+  const ofTypes = list(TYPE, (reader) => {
+    reader.byte();
+    const parameters = reader.bytes();
+    reader.bytes();
+    return parameters.length;
+  });
+  return list(DECLARATION, (reader) => ofTypes[reader.number()]);
+}
+
+/** Returns the file with the bodies that `replace` makes of each body and its position. */
+export function withBodies(wasm, replace) {
+  const contents = vector(functionsOf(wasm).map(({ body }, at) => sized(replace(body, at))));
+  const all = [...sections(wasm)].map((section) => (section.kind === CODE ? { kind: CODE, contents } : section));
+  return assemble(wasm, all);
+}
+
 /** Returns the file with these names for its functions, in the order of {@link functionsOf}. */
 export function withFunctionNames(wasm, names) {
   const listed = functionsOf(wasm).map(({ index }, at) => Buffer.concat([number(index), sized(names[at])]));
@@ -148,7 +170,7 @@ function assemble(wasm, all) {
 }
 
 /** Encodes an unsigned LEB128 number. */
-function number(value) {
+export function number(value) {
   return Buffer.from(value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...number(value >>> 7)]);
 }
 
@@ -158,6 +180,7 @@ function sized(contents) {
   return Buffer.concat([number(bytes.length), bytes]);
 }
 
-function vector(items) {
+/** Encodes items, after their number. */
+export function vector(items) {
   return Buffer.concat([number(items.length), ...items]);
 }
