@@ -68,7 +68,7 @@ async fn print_items(store: &Handle) -> Result {
             println!("[{}] {}", if item.done { 'x' } else { ' ' }, item.text);
         }
         match page.last {
-            Some(last) => query.from = [&last[..], &[0]].concat(),
+            Some(last) => query.continue_after(last),
             None => return Ok(()),
         }
     }

@@ -326,8 +326,25 @@ pub(crate) struct Force {
 
 #[derive(Subcommand)]
 pub(crate) enum RowsCommand {
-    /// Prints all rows in the order of their ids, each as a line of JSON.
-    List { collection: String },
+    /// Prints rows, each as a line of JSON.
+    List {
+        collection: String,
+        /// The conditions of a query as JSON, such as '{"minutes":{"lt":30}}'.
+        #[arg(long = "where", value_name = "JSON")]
+        conditions: Option<String>,
+        /// The fields to sort by, such as done,-due. A minus sorts from high to low.
+        #[arg(
+            long,
+            value_name = "FIELDS",
+            default_value = "id",
+            value_delimiter = ',',
+            allow_hyphen_values = true
+        )]
+        order_by: Vec<String>,
+        /// The most rows to print.
+        #[arg(long, value_name = "ROWS")]
+        limit: Option<usize>,
+    },
     /// Prints a row: its fields, "id", "updatedAt", "updatedBy" and "conflicts".
     Get { collection: String, id: String },
     /// Sets the fields of a JSON object, such as '{"done":true}', and leaves the others. Reads

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 
-/// Returns the bytes that the package stores for a value.
+/// Returns the bytes that the package stores for a value. It reads tags as [`decode`] prints them.
 pub(crate) fn encode(value: Json) -> Vec<u8> {
     let mut bytes = Vec::new();
     ciborium::into_writer(&to_cbor(value), &mut bytes).expect("a vector accepts all bytes");
@@ -38,6 +38,12 @@ fn to_cbor(value: Json) -> Cbor {
             }
         }
         Json::Array(items) => Cbor::Array(items.into_iter().map(to_cbor).collect()),
+        Json::Object(mut fields)
+            if fields.len() == 2 && fields.contains_key("value") && fields.get("$tag").is_some_and(Json::is_u64) =>
+        {
+            let tag = fields["$tag"].as_u64().unwrap_or_default();
+            Cbor::Tag(tag, to_cbor(fields["value"].take()).into())
+        }
         Json::Object(fields) => {
             let mut fields = Vec::from_iter(fields);
             fields.sort_by(|(a, _), (b, _)| (a.len(), a).cmp(&(b.len(), b)));

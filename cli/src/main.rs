@@ -12,6 +12,7 @@ mod json;
 mod member;
 mod members;
 mod output;
+mod query;
 mod rows;
 mod stop_signal;
 mod takedown;

@@ -1,6 +1,6 @@
 //! The commands `gossipstore rows …`.
 
-use std::process::ExitCode;
+use std::{collections::BTreeSet, process::ExitCode};
 
 use gossipstore_core::{
     replica::{FieldChange, FieldOperation, Operation, RowAction, Seen},
@@ -9,7 +9,7 @@ use gossipstore_core::{
 use gossipstore_net::Handle;
 use serde_json::{Map, Value as Json, json};
 
-use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, terminal};
+use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, query, terminal};
 
 /// The properties that every row has beside its fields.
 const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"];
@@ -17,9 +17,15 @@ const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"]
 pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<ExitCode> {
     let store = &member.store;
     match command {
-        RowsCommand::List { collection } => {
+        RowsCommand::List {
+            collection,
+            conditions,
+            order_by,
+            limit,
+        } => {
+            let query = query::parse(&collection, conditions.as_deref(), &order_by, limit)?;
             member.sync().await?;
-            list(store, Query::all(&collection)).await?;
+            list(store, query).await?;
         }
         RowsCommand::Get { collection, id } => {
             member.sync().await?;
@@ -99,17 +105,26 @@ pub(crate) async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
 }
 
 async fn list(store: &Handle, mut query: Query) -> Result<()> {
-    loop {
+    // Each page names the rows that cannot be read.
+    let mut reported = BTreeSet::new();
+    while query.limit > 0 {
         let (page, _) = store.query(query.clone()).resolve().await??;
         for (key, row) in page.rows {
             match row {
-                Ok(row) => terminal::print(to_json(key.id(), &row))?,
-                Err(problem) => terminal::warn(format!("the row {} is left out: {problem}", key.id())),
+                Ok(row) => {
+                    terminal::print(to_json(key.id(), &row))?;
+                    query.limit -= 1;
+                }
+                Err(problem) if reported.insert(key.clone()) => {
+                    terminal::warn(format!("the row {} is left out: {problem}", key.id()));
+                }
+                Err(_) => {}
             }
         }
-        let Some(last) = page.last else { return Ok(()) };
-        query.from = [&last[..], &[0]].concat();
+        let Some(last) = page.last else { break };
+        query.continue_after(last);
     }
+    Ok(())
 }
 
 fn to_json(id: &str, row: &Row) -> Json {

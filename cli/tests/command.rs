@@ -311,6 +311,10 @@ async fn rows_merge_field_by_field() {
         "{row}"
     );
     assert_eq!(shell.run("rows list cards --file one", 0).await, row);
+    shell.run(r#"rows update cards s {"a":3} --upsert --file one"#, 0).await;
+    shell.run(r#"rows update cards t {"a":1} --upsert --file one"#, 0).await;
+    let selected = r#"rows list cards --where {"a":{"lt":3}} --order-by -a --limit 1 --file one"#;
+    assert_eq!(shell.run(selected, 0).await, row);
     assert_eq!(shell.run("list", 0).await, "");
     shell.run("rows delete cards r --file one", 0).await;
     assert_eq!(shell.run("rows get cards r", 1).await, "");

@@ -269,6 +269,7 @@ impl Opening {
                 .confirmation(|| digest, &self.validated.roster.membership().relays),
             backlog: self.loading.opening().backlog(),
             reader: self.writer.storage().reader(),
+            queried_bytes: 0.into(),
             kind: self.kind,
             files: FilesStatus::while_loading(&self.catalog),
             relays: self.validated.initial_relay_status(),

@@ -12,7 +12,11 @@ export const RIVALS = {
     usage: 'a top-level `Y.Map`; stored by y-indexeddb and connected by y-webrtc where a row needs that',
   },
   SyncedStore: { packages: ['@syncedstore/core'], usage: 'React bindings for Yjs, stored by y-indexeddb' },
-  Dexie: { packages: ['dexie'], usage: 'with a compound index and `liveQuery`' },
+  Dexie: {
+    packages: ['dexie'],
+    usage: 'with a compound index and `liveQuery`, except in the queries without an index',
+  },
+  SQLite: { packages: ['@sqlite.org/sqlite-wasm'], usage: 'in a worker, on a pool of OPFS files' },
   TinyBase: {
     packages: ['tinybase'],
     usage: 'with an index and its persister for IndexedDB; single edits are not saved',

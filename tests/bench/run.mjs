@@ -1,6 +1,6 @@
 /** The command `npm run bench`: runs suites, checks their guards and records their results. */
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
@@ -26,6 +26,7 @@ const NAMES = [
   'sync',
   'api',
   'rows',
+  'queries',
   'peers',
   'text',
   'durable',
@@ -46,7 +47,10 @@ const NAMES = [
   'lru',
 ];
 const SUITES = new Map();
-for (const name of NAMES) SUITES.set(name, await import(`./suites/${name}.mjs`));
+for (const name of NAMES) {
+  const typed = new URL(`suites/${name}.ts`, import.meta.url);
+  SUITES.set(name, await import(existsSync(typed) ? typed : `./suites/${name}.mjs`));
+}
 
 const FLAGS = ['write', 'force', 'quick', 'no-build', 'help'];
 const OPTIONS = Object.fromEntries(FLAGS.map((name) => [name, { type: 'boolean' }]));

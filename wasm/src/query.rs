@@ -2,48 +2,92 @@
 //!
 //! Positions cross as strings with one character for each byte, which JavaScript compares natively.
 
+use std::fmt::Write as _;
+
 use gossipstore_core::{
     replica::Key,
-    rows::{Column, Conflict, FieldAuthor, Page, Query, Row, RowKey, Selection, Unreadable},
+    rows::{Column, Condition, Conflict, FieldAuthor, Filter, Page, Query, Row, RowKey, Selection, Unreadable},
 };
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
 use crate::convert::{Bytes, InputBytes};
 
-/// A range of the rows of a collection, by their positions: the sort keys of the columns, and then
-/// the id.
+/// A selection of the rows of a collection. The position of a row is the sort keys of the columns,
+/// and then its id.
 #[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RowQueryRequest {
     collection: String,
-    /// The stored names of the fields, each with its encoded default.
-    #[tsify(type = "readonly (readonly [field: string, fallback: Uint8Array | undefined, isDescending: boolean])[]")]
-    columns: Vec<(String, Option<InputBytes>, bool)>,
-    /// The alternatives for the sort keys of the first columns, which the other positions lack.
-    /// Default: only the empty one.
-    #[tsify(optional, type = "readonly string[]")]
-    prefixes: Option<Vec<String>>,
-    /// The parts of the range that are read, in ascending order. Default: all of it.
-    #[tsify(optional, type = "readonly (readonly [from: string, until: string])[]")]
-    ranges: Option<Vec<(String, String)>>,
+    /// Default: all rows.
+    #[tsify(optional, type = "RowFilter | undefined")]
+    filter: Option<RowFilter>,
+    /// The fields by which rows are sorted before their ids.
+    #[tsify(type = "readonly RowColumn[]")]
+    columns: Vec<RowColumn>,
     /// The first position of the range.
     from: String,
     /// The first position after the range.
     until: String,
     reverse: bool,
+    #[tsify(optional, type = "number | undefined")]
+    offset: Option<f64>,
     limit: f64,
-    #[tsify(type = "'rows' | 'count' | 'conflicts'")]
+    #[tsify(type = "'rows' | 'count' | 'groups' | 'values' | 'conflicts'")]
     select: String,
-    /// Whether to keep the index for as long as the store is open.
+    /// The field of the groups, or those of the values.
+    #[tsify(optional, type = "readonly RowColumn[]")]
+    selected: Option<Vec<RowColumn>>,
+    /// Whether to build an index of the columns, and keep it for as long as the store is open.
     #[tsify(optional)]
     is_declared: Option<bool>,
 }
 
-/// The first rows of a query, all read at one moment.
+/// The stored name of a field, its encoded default, and whether greater values come first.
+#[derive(Debug, Deserialize, Tsify)]
+struct RowColumn(String, Option<InputBytes>, bool);
+
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+enum RowFilter {
+    All(Vec<RowFilter>),
+    Any(Vec<RowFilter>),
+    Not(Box<RowFilter>),
+    Field(RowColumn, FieldCondition),
+}
+
+/// The tests that a value must all pass.
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct FieldCondition {
+    /// Its sort key lies in one of these. They ascend, and do not overlap.
+    #[tsify(type = "readonly (readonly [from: string, until: string])[]")]
+    ranges: Vec<(String, String)>,
+    /// Whether each range has a single value, whose sort key is its start.
+    #[tsify(optional)]
+    is_values: Option<bool>,
+    /// The condition that a member of the value must meet.
+    #[tsify(optional)]
+    has: Option<Box<FieldCondition>>,
+    #[tsify(optional)]
+    not: Option<Box<FieldCondition>>,
+}
+
+/// A page whose rows or groups cross as one text and one buffer, which is several times faster
+/// than an object for each. `wasm/ts/hosts/engine/row-page.ts` unpacks it.
 #[derive(Serialize, Tsify)]
-pub(crate) struct RowPage {
-    rows: Vec<EncodedRow>,
+pub(crate) struct PackedRowPage {
+    /// Items that each end with U+0000. A row has its id, the length of its fields, its time, writer
+    /// and version, the number of its documents, and the field and version of each. An empty id
+    /// stands for the next of `others`. A group has the length of its value, and its count.
+    text: String,
+    /// The fields of the rows, the values of the groups, or the selected values.
+    bytes: Bytes,
+    /// The rows that have conflicts, writers of fields or a problem.
+    others: Vec<EncodedRow>,
+    /// The position of the last row that the offset has skipped.
+    #[tsify(optional)]
+    skipped: Option<String>,
     /// The last position that the page covers, unless it reaches the end of the range.
     #[tsify(optional)]
     last: Option<String>,
@@ -102,29 +146,20 @@ pub(crate) struct EncodedFieldValue {
 
 impl From<RowQueryRequest> for Query {
     fn from(request: RowQueryRequest) -> Self {
-        let bytes = |position: String| position.chars().map(|byte| byte as u8).collect();
-        let column = |(field, default, is_descending): (String, Option<InputBytes>, bool)| Column {
-            field: field.into(),
-            default: default.map(|default| default.0),
-            is_descending,
-        };
-        let all = Self::all(&request.collection);
-        let range = |(from, until)| (bytes(from), bytes(until));
+        let columns = |columns: Vec<RowColumn>| Vec::from_iter(columns.into_iter().map(Column::from));
+        let mut selected = columns(request.selected.unwrap_or_default());
         Self {
-            collection: all.collection,
-            prefixes: request
-                .prefixes
-                .map_or(all.prefixes, |prefixes| prefixes.into_iter().map(bytes).collect()),
-            ranges: request
-                .ranges
-                .map_or(all.ranges, |ranges| ranges.into_iter().map(range).collect()),
-            columns: request.columns.into_iter().map(column).collect(),
-            from: bytes(request.from),
-            until: bytes(request.until),
+            collection: request.collection.into(),
+            filter: request.filter.map_or(Filter::All(Vec::new()), Filter::from),
+            columns: columns(request.columns),
+            from: to_bytes(&request.from),
+            until: to_bytes(&request.until),
             reverse: request.reverse,
+            offset: request.offset.unwrap_or_default() as usize,
             limit: request.limit as usize,
             selection: match request.select.as_str() {
-                "count" => Selection::Count,
+                "count" | "groups" => selected.pop().map_or(Selection::Count, Selection::Groups),
+                "values" => Selection::Values(selected),
                 "conflicts" => Selection::Conflicts,
                 _ => Selection::Rows,
             },
@@ -133,15 +168,77 @@ impl From<RowQueryRequest> for Query {
     }
 }
 
-impl RowPage {
-    pub(crate) fn new((page, revision): (Page, u64)) -> Self {
+impl From<RowColumn> for Column {
+    fn from(RowColumn(field, default, is_descending): RowColumn) -> Self {
         Self {
-            rows: page
-                .rows
-                .into_iter()
-                .map(|(key, row)| EncodedRow::new(&key, row))
-                .collect(),
-            last: page.last.map(|last| last.into_iter().map(char::from).collect()),
+            field: field.into(),
+            default: default.map(|default| default.0),
+            is_descending,
+        }
+    }
+}
+
+impl From<RowFilter> for Filter {
+    fn from(filter: RowFilter) -> Self {
+        let all = |parts: Vec<RowFilter>| parts.into_iter().map(Self::from).collect();
+        match filter {
+            RowFilter::All(parts) => Self::All(all(parts)),
+            RowFilter::Any(parts) => Self::Any(all(parts)),
+            RowFilter::Not(inner) => Self::Not(Box::new(Self::from(*inner))),
+            RowFilter::Field(column, condition) => Self::Field(column.into(), condition.into()),
+        }
+    }
+}
+
+impl From<FieldCondition> for Condition {
+    fn from(condition: FieldCondition) -> Self {
+        let inner = |inner: Box<FieldCondition>| Box::new(Self::from(*inner));
+        let ranges = condition.ranges.iter();
+        Self {
+            ranges: ranges.map(|(from, until)| (to_bytes(from), to_bytes(until))).collect(),
+            is_values: condition.is_values.unwrap_or_default(),
+            has: condition.has.map(inner),
+            not: condition.not.map(inner),
+        }
+    }
+}
+
+impl PackedRowPage {
+    pub(crate) fn new((page, revision): (Page, u64)) -> Self {
+        let (mut text, mut bytes, mut others) = (String::new(), page.values, Vec::new());
+        // Writing to a string cannot fail.
+        for (value, count) in page.groups {
+            let _ = write!(text, "{}\0{count}\0", value.len());
+            bytes.extend(value);
+        }
+        let mut writer = (None, String::new());
+        for (key, row) in page.rows {
+            match row {
+                Ok(row) if row.conflicts.is_empty() && row.authors.is_empty() && !row.is_deleted => {
+                    if writer.0 != Some(row.updated_by) {
+                        writer = (Some(row.updated_by), row.updated_by.to_string());
+                    }
+                    let (length, at, version) = (row.fields.len(), row.updated_at.0, row.version.encode());
+                    let (id, by, documents) = (key.id(), &writer.1, row.documents.len());
+                    let _ = write!(text, "{id}\0{length}\0{at}\0{by}\0{version}\0{documents}\0");
+                    for document in &row.documents {
+                        text.extend([document.field.as_str(), "\0", &document.version, "\0"]);
+                    }
+                    bytes.extend_from_slice(&row.fields);
+                }
+                other => {
+                    text.push('\0');
+                    others.push(EncodedRow::new(&key, other));
+                }
+            }
+        }
+        let to_text = |position: Vec<u8>| position.into_iter().map(char::from).collect();
+        Self {
+            text,
+            bytes: Bytes(bytes.into()),
+            others,
+            skipped: page.skipped.map(to_text),
+            last: page.last.map(to_text),
             count: page.count,
             revision: revision as f64,
         }
@@ -183,4 +280,8 @@ impl EncodedRow {
             },
         }
     }
+}
+
+fn to_bytes(position: &str) -> Vec<u8> {
+    position.chars().map(|byte| byte as u8).collect()
 }

@@ -6,6 +6,7 @@ use std::{rc::Rc, sync::Arc};
 use gossipstore_core::disk::Transaction;
 use gossipstore_net::{
     StorageKind,
+    storage::read_range_of,
     storage::{Pending, READ_BYTES, Record, Storage, StorageError, StorageReader},
 };
 use js_sys::{Array, Uint8Array};
@@ -123,6 +124,15 @@ impl Storage for RecordStore {
 }
 
 impl StorageReader for RecordStore {
+    fn read_range(
+        &self,
+        first: &[u8],
+        upto: &[u8],
+        count: usize,
+    ) -> Option<Pending<Result<Vec<Record>, StorageError>>> {
+        Some(read_range_of(self.clone(), first, upto, count))
+    }
+
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let (store, upto) = (Rc::clone(&self.0), Uint8Array::from(upto));
         Box::pin(async move {

@@ -34,6 +34,10 @@ pub(crate) struct RowChanges {
     /// The ids of rows that do not exist.
     #[tsify(type = "string[]")]
     removed: Vec<Key>,
+    /// The stored names of the changed fields, unless a row was deleted or has several heads. Any
+    /// other field of these rows has the value that it had before, if the row existed.
+    #[tsify(optional, type = "string[]")]
+    fields: Option<Vec<Key>>,
     /// Whether rows are left out, because there are too many or their values have yet to arrive.
     is_incomplete: bool,
 }
@@ -77,15 +81,25 @@ struct Touched {
     collections: OrderedSet<Key>,
     /// At most one more than [`ROWS_MAX`].
     rows: OrderedSet<RowKey>,
+    /// The changed fields of those rows, by their collections. The empty name stands for all.
+    fields: OrderedSet<(Key, Key)>,
 }
 
 impl Touched {
     fn by(changes: &[Change], watched: &[String]) -> Self {
         let mut touched = Self::default();
         let watched = changes.iter().filter(|change| is_watched(watched, &change.key));
-        for row in watched.filter_map(|change| RowKey::of(&change.key)) {
+        for (change, row) in watched.filter_map(|change| Some((change, RowKey::of(&change.key)?))) {
             touched.collections.insert(row.collection().into());
             if touched.rows.len() <= ROWS_MAX {
+                // Pruning changes the bytes of a head, and none of its shown values.
+                let dots = [&change.previous, &change.current].map(|winner| winner.as_ref().map(|winner| winner.dot));
+                let is_replaced =
+                    dots[1].is_none() || change.key == *row.head() && dots[0].is_some() && dots[0] != dots[1];
+                let field = row.field_of(&change.key).or(is_replaced.then_some(""));
+                touched
+                    .fields
+                    .extend(field.map(|field| (row.collection().into(), field.into())));
                 touched.rows.insert(row);
             }
         }
@@ -110,7 +124,12 @@ impl Touched {
                     Loaded::Pending
                 }
             });
-            let changes = collections.entry(key.collection()).or_default();
+            let changes = collections
+                .entry(key.collection())
+                .or_insert_with(|| self.changes_of(key.collection()));
+            if replica.store().live_siblings(key.head()).nth(1).is_some() {
+                changes.fields = None;
+            }
             match read.map(Result::transpose) {
                 Some(Some(row)) => {
                     bytes = bytes.saturating_add(row.as_ref().map_or(0, |row| row.fields.len()));
@@ -129,6 +148,15 @@ impl Touched {
             ..changes
         });
         (pending.is_empty() && self.rows.len() <= ROWS_MAX).then(|| named.collect())
+    }
+
+    fn changes_of(&self, collection: &str) -> RowChanges {
+        let fields = self.fields.iter().filter(|(other, _)| other == collection);
+        let fields = fields.map(|(_, field)| (!field.is_empty()).then(|| field.clone()));
+        RowChanges {
+            fields: fields.collect(),
+            ..RowChanges::default()
+        }
     }
 
     fn incomplete(self) -> Vec<RowChanges> {

@@ -313,3 +313,30 @@ describe('useField', () => {
     expect(props().value).toBe('sent');
   });
 });
+
+it('renders `hasMore` and `total` of a list, and keeps it while the next one loads', async () => {
+  const items = (await open()).collection<Item>('items');
+  await items.insertMany(['a', 'b', 'c'].map((text) => ({ text, done: text === 'c' })));
+  const rendered: string[] = [];
+  function List({ done }: { done: boolean }) {
+    const view = items.view({ where: { done }, limit: 1, count: true });
+    const { data, hasMore, total, isPrevious } = useView(view, { keepPrevious: true });
+    const text = data
+      ? `${data[0]?.text} of ${total}${hasMore ? ', more' : ''}${isPrevious ? ', old' : ''}`
+      : 'loading';
+    if (rendered.at(-1) !== text) rendered.push(text);
+    return text;
+  }
+  const page = await render(<List done={false} />);
+  await shows(page, 'a of 2, more');
+  await act(async () =>
+    page.update(
+      <StrictMode>
+        <List done />
+      </StrictMode>,
+    ),
+  );
+  await shows(page, 'c of 1');
+  expect(rendered).toEqual(['loading', 'a of 2, more', 'a of 2, more, old', 'c of 1']);
+  page.unmount();
+});

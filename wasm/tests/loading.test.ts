@@ -164,7 +164,7 @@ it('repeats an early read after loading if its record has moved', async () => {
   await host.call({ call: 'has', key: 'a' });
   store.finish();
   expect(await read).toEqual([Uint8Array.of(2)]);
-  expect(store.log).toEqual(['early moved', 'early a', 'get 1']);
+  expect(store.log).toEqual(['early moved', 'early a', 'get moved']);
 });
 
 it('repeats an early read before a later write of its key, and holds back no other write', async () => {
@@ -174,7 +174,7 @@ it('repeats an early read before a later write of its key, and holds back no oth
   );
   store.finish();
   await Promise.all(calls);
-  expect(store.log).toEqual(['early moved', 'write other', 'get 1', 'write moved']);
+  expect(store.log).toEqual(['early moved', 'write other', 'get moved', 'write moved']);
 });
 
 it('fails pending calls if the stored data cannot be read', async () => {

@@ -40,6 +40,7 @@ const HASHES: Record<number, string> = {
   43: '11108c4e3d34d407',
   44: '7917d212683e8246',
   45: 'd3563f8f6dac46bd',
+  46: '4c82c4fa7b8580c7',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

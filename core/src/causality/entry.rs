@@ -50,7 +50,27 @@ pub struct EntryRef<'a> {
     pub persisted: bool,
 }
 
+/// The parts of an entry that reading a row needs. Unlike an [`EntryRef`], it costs no allocation.
+#[derive(Clone, Copy)]
+pub(crate) struct LentEntry<'a> {
+    pub(crate) dot: Dot,
+    pub(crate) key: &'a Key,
+    pub(crate) value: &'a StoredValue,
+    pub(crate) expires: Option<Timestamp>,
+    pub(crate) hlc: Hlc,
+}
+
 impl Entry {
+    pub(crate) fn lend(&self) -> LentEntry<'_> {
+        LentEntry {
+            dot: self.dot,
+            key: &self.key,
+            value: &self.value,
+            expires: self.expires,
+            hlc: self.hlc,
+        }
+    }
+
     /// Borrows the entry.
     pub fn as_ref(&self) -> EntryRef<'_> {
         EntryRef {

@@ -28,6 +28,7 @@ mod vector;
 
 pub use context::Context;
 pub(crate) use count_end::{END_EXPIRY, revivals_of, subtract_ends};
+pub(crate) use entry::LentEntry;
 pub use entry::{Entry, EntryRef};
 pub use equivocation::{Equivocation, Evidence};
 pub(crate) use event::is_update;
@@ -37,5 +38,5 @@ pub use hash::{TxnHasher, event_fingerprint};
 pub use small_list::{Dots, SmallList, Tips};
 pub(crate) use stored_value::first_occurrences;
 pub use stored_value::{ContentId, StoredValue, ValueRef, distinct};
-pub(crate) use succession::{HOLLOW, Succession, split_author};
+pub(crate) use succession::{HOLLOW, Succession, SuccessorNames, split_author};
 pub use vector::VersionVector;

@@ -9,6 +9,8 @@
 //! delete. So the entry stays live as the *predecessor*, and each store makes it *hollow* when it
 //! gets the successor. That is the only way in which the value under a dot changes.
 
+use alloc::vec::Vec;
+
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::{Key, StoredValue};
@@ -76,6 +78,47 @@ impl<'a> Succession<'a> {
     pub(crate) fn fits(&self, key: &str) -> bool {
         let rest = key.strip_prefix(self.register);
         rest.is_some_and(|rest| rest.is_empty() || !self.is_of_head && rest.starts_with("\0\0"))
+    }
+}
+
+/// Recognises the keys of many successors. Base64 is slow, so it keeps the names of some authors.
+#[derive(Default)]
+pub(crate) struct SuccessorNames {
+    /// By the first byte of the author.
+    authors: Vec<Option<(AuthorId, [u8; AUTHOR_CHARACTERS])>>,
+}
+
+impl SuccessorNames {
+    const PLACES: usize = 64;
+
+    /// Returns whether the part of a key after its `s` is the one that [`Succession::key_for`] makes.
+    pub(crate) fn names(&mut self, name: &[u8], dot: Dot) -> bool {
+        let Some((text, digits)) = name.split_first_chunk::<AUTHOR_CHARACTERS>() else {
+            return false;
+        };
+        if self.authors.is_empty() {
+            self.authors.resize(Self::PLACES, None);
+        }
+        let known = &mut self.authors[usize::from(dot.author.0[0]) % Self::PLACES];
+        let words = |text: &[u8; AUTHOR_CHARACTERS]| {
+            (
+                text.first_chunk().map(|bytes| u128::from_ne_bytes(*bytes)),
+                text.last_chunk().map(|bytes| u64::from_ne_bytes(*bytes)),
+            )
+        };
+        let is_known = |(author, name): &(AuthorId, _)| {
+            u128::from_ne_bytes(author.0) == u128::from_ne_bytes(dot.author.0) && words(name) == words(text)
+        };
+        if !known.as_ref().is_some_and(is_known) {
+            let author = str::from_utf8(text).ok().and_then(split_author);
+            if author.is_none_or(|(author, _)| author != dot.author) {
+                return false;
+            }
+            *known = Some((dot.author, *text));
+        }
+        // Up to 19 digits cannot overflow.
+        let append = |n: u64, digit: &u8| digit.is_ascii_digit().then(|| 10 * n + u64::from(digit - b'0'));
+        (1..20).contains(&digits.len()) && digits.iter().try_fold(0, append) == Some(dot.n)
     }
 }
 

@@ -85,8 +85,8 @@
 //! # Modules
 //!
 //! [`StoragePlanner`] decides which records to write, and when. [`DiskReader`] reads all records
-//! when a store is opened, and a [`PointReader`] reads single keys before that is done. None of
-//! them does I/O.
+//! when a store is opened, and a [`PointReader`] and a [`RangeReader`] read keys before that is
+//! done. None of them does I/O.
 //!
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
@@ -104,6 +104,7 @@ mod pending_batches;
 mod planner;
 mod point_reader;
 mod preview;
+mod range_reader;
 mod reader;
 mod record;
 mod ring;
@@ -117,9 +118,10 @@ pub use membership::StoredMembership;
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
 pub use preview::{Preview, PreviewVersion};
+pub use range_reader::RangeReader;
 pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{BODIES_END, CHECKSUM_BYTES, JOURNAL_END, Outcome, PAGES_END, STATE_END, Transaction};
-pub use value_ref::values;
+pub use value_ref::{page_entries, values};
 
 use crate::{cache::Limits, causality::StoredValue};
 

@@ -19,8 +19,10 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct PointReader {
     /// In no order. Few keys are read, so a search for each is cheaper than sorting.
-    added: Vec<Entry>,
-    removed: OrderedSet<Dot>,
+    pub(super) added: Vec<Entry>,
+    pub(super) removed: OrderedSet<Dot>,
+    /// Whether the journal was ever truncated, so that each key has a page.
+    pub(super) has_pages: bool,
 }
 
 /// The result of reading a key.
@@ -35,10 +37,6 @@ pub enum PointRead {
 }
 
 impl PointReader {
-    pub(super) fn new(added: Vec<Entry>, removed: OrderedSet<Dot>) -> Self {
-        Self { added, removed }
-    }
-
     /// Returns the key under which to look for the page of `key`. The page is the last record at or
     /// before it, if that record is a page.
     pub fn page_key(key: &str) -> Vec<u8> {

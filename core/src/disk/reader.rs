@@ -298,8 +298,14 @@ impl DiskReader {
     /// Returns a reader for single keys. Call this once all commits are read, and before anything
     /// else is taken.
     pub fn point_reader(&self) -> PointReader {
-        let added = self.added.values().map(|(entry, _)| entry.clone());
-        PointReader::new(added.collect(), self.removed.keys().copied().collect())
+        PointReader {
+            added: self.added.values().map(|(entry, _)| entry.clone()).collect(),
+            removed: self.removed.keys().copied().collect(),
+            has_pages: self
+                .state
+                .as_ref()
+                .is_some_and(|state| state.first_commit != FIRST_COMMIT),
+        }
     }
 
     /// Returns the next entry that was read.

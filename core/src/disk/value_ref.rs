@@ -12,7 +12,7 @@ use super::{
     record::{Key as RecordKey, unseal},
 };
 use crate::{
-    causality::{ContentId, Entry, StoredValue, Value, ValueRef},
+    causality::{ContentId, Entry, Key, StoredValue, Value, ValueRef},
     id::Dot,
 };
 
@@ -64,6 +64,15 @@ pub fn values(record_key: &[u8], record: &[u8]) -> Result<Vec<(Dot, Value)>, Dis
         RecordKey::Body(dot) => Ok(Vec::from([(dot, Value::from(payload))])),
         _ => Ok(Vec::new()),
     }
+}
+
+/// Returns the entries of a page, and the first key of the next page if there is one. `None` if the
+/// record is no page, or is damaged.
+pub fn page_entries(record_key: &[u8], record: &[u8]) -> Option<(Option<Key>, Vec<Entry>)> {
+    let key = RecordKey::parse(record_key)
+        .ok()
+        .filter(|key| matches!(key, RecordKey::Page(_)))?;
+    page::decode(unseal(record_key, record, key.name()).ok()?).ok()
 }
 
 fn loaded_value(entry: Entry) -> Option<(Dot, Value)> {

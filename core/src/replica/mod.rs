@@ -80,7 +80,7 @@ use crate::{
     id::{Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
-    rows::Indexes,
+    rows::QueryPlanner,
     store::Store,
     time::{Clock, Timestamp},
     wire::Tag,
@@ -118,7 +118,7 @@ pub struct Replica {
     config: Config,
     store: Store,
     /// A cache that queries build and update, although they only read.
-    indexes: RefCell<Indexes>,
+    queries: RefCell<QueryPlanner>,
     clock: Clock,
     random: Random,
     digests: Digests,
@@ -162,7 +162,7 @@ impl Replica {
         let anti_entropy_at = next_anti_entropy(&config, &mut random, now);
         Self {
             store: empty_store(&config, &mut random),
-            indexes: RefCell::default(),
+            queries: RefCell::default(),
             clock: Clock::default(),
             digests: Digests::default(),
             inbox: Inbox::default(),

@@ -7,7 +7,7 @@ use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
     id::{AuthorId, Dot, MemberId, Peer, StoreId},
     presence::Presences,
-    rows::{Page, Query, ValueSource},
+    rows::{Page, Query, ReadAhead, StoredRows, ValueSource},
     store::Store,
     time::Timestamp,
 };
@@ -99,7 +99,25 @@ impl Replica {
     /// Answers a query of rows. Returns `None` if `values` has reported pending values, or if an
     /// index is not up to date yet. Each call does some milliseconds of work towards that.
     pub fn query(&self, query: &Query, values: ValueSource<'_>, now: Timestamp) -> Option<Page> {
-        self.indexes.borrow_mut().query(&self.store, query, values, now)
+        self.queries
+            .borrow_mut()
+            .query((&self.store).into(), query, values, now)
+    }
+
+    /// Like [`Self::query`], for a caller that can read pages. If it returns `None`, `ahead` may
+    /// want some.
+    pub fn query_ahead(
+        &self,
+        query: &Query,
+        ahead: &ReadAhead,
+        values: ValueSource<'_>,
+        now: Timestamp,
+    ) -> Option<Page> {
+        let rows = StoredRows {
+            store: &self.store,
+            ahead: Some(ahead),
+        };
+        self.queries.borrow_mut().query(rows, query, values, now)
     }
 
     /// Iterates over the plain keys of a range with their winners, in key order.

@@ -17,11 +17,28 @@ pub(crate) const SIMPLE: u8 = 7;
 
 /// The marker of a removed field or item.
 pub(crate) const UNDEFINED: &[u8] = &[0xf7];
+pub(crate) const NULL: &[u8] = &[0xf6];
 pub(crate) const TRUE: &[u8] = &[0xf5];
 pub(crate) const EMPTY_MAP: &[u8] = &[0xa0];
 /// Tag 258 and an empty array.
 pub(crate) const EMPTY_SET: &[u8] = &[0xd9, 1, 2, 0x80];
 const SET_TAG: &[u8] = &[0xd9, 1, 2];
+
+/// The length of an item by its first byte, or 0 if that does not tell it.
+static ITEM_LENGTHS: [u8; 256] = {
+    let mut lengths = [0; 256];
+    let mut first = 0;
+    while first < lengths.len() {
+        lengths[first] = match (first as u8 >> 5, first as u8 & 0x1f) {
+            (BYTES | TEXT, length @ 0..24) => 1 + length,
+            (UNSIGNED | NEGATIVE | SIMPLE, 0..24) => 1,
+            (UNSIGNED | NEGATIVE | SIMPLE, width @ 24..28) => 1 + (1 << (width - 24)),
+            _ => 0,
+        };
+        first += 1;
+    }
+    lengths
+};
 
 /// An encoded key and its encoded value.
 pub(crate) type Pair<'a> = (&'a [u8], &'a [u8]);
@@ -43,11 +60,24 @@ pub(crate) fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
 }
 
 /// Splits off the first item.
+#[inline]
 pub(crate) fn split_item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    match ITEM_LENGTHS[usize::from(*bytes.first()?)] {
+        0 => split_long_item(bytes),
+        length => bytes.split_at_checked(length.into()),
+    }
+}
+
+fn split_long_item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut rest = bytes;
     // Each item takes at least one byte, so the loop ends with the input.
     let mut open_items = 1_u64;
     while open_items > 0 {
+        if let length @ 1.. = ITEM_LENGTHS[usize::from(*rest.first()?)] {
+            rest = rest.get(length.into()..)?;
+            open_items -= 1;
+            continue;
+        }
         let (major, argument, after) = head(rest)?;
         rest = match major {
             BYTES | TEXT => after.get(usize::try_from(argument).ok()?..)?,
@@ -108,6 +138,18 @@ pub(crate) fn is_set(bytes: &[u8]) -> bool {
 /// Returns the elements of a set.
 pub(crate) fn elements(bytes: &[u8]) -> Option<Vec<&[u8]>> {
     array(bytes.strip_prefix(SET_TAG)?)
+}
+
+/// Iterates over the elements of a set or the items of an array, given a well-formed item.
+pub(crate) fn members(bytes: &[u8]) -> Option<impl Iterator<Item = &[u8]>> {
+    let (ARRAY, _, mut rest) = head(bytes.strip_prefix(SET_TAG).unwrap_or(bytes))? else {
+        return None;
+    };
+    Some(core::iter::from_fn(move || {
+        let member;
+        (member, rest) = split_item(rest)?;
+        Some(member)
+    }))
 }
 
 pub(crate) fn text(bytes: &[u8]) -> Option<&str> {

@@ -19,7 +19,7 @@ pub const ROW_BYTES_MAX: usize = VALUE_BYTES_MAX;
 pub(super) const STORED_BYTES_MAX: usize = 4 * ROW_BYTES_MAX;
 
 /// The overhead of an entry beside its key and value, in bytes. It bounds the number of entries.
-const ENTRY_BYTES: usize = 64;
+pub(super) const ENTRY_BYTES: usize = 64;
 
 /// The answer of a [`ValueSource`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,26 +58,6 @@ pub(crate) fn live_entries(store: &Store, row: &RowKey) -> Vec<Entry> {
         ..Scan::default()
     };
     store.entries(&scan).map(Entry::from).collect()
-}
-
-/// Iterates over the rows of a range of keys, each with its entries as in [`entries_of`]. That
-/// includes rows without a head.
-pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<Item = (RowKey, Vec<Entry>)> + use<'a> {
-    let (mut all, is_reverse) = (store.entries(scan).peekable(), scan.reverse);
-    let rows = core::iter::from_fn(move || {
-        let (row, first) = all.find_map(|entry| Some((RowKey::of(entry.key)?, entry)))?;
-        let mut entries = Vec::from([Entry::from(first)]);
-        entries.extend(core::iter::from_fn(|| all.next_if(|entry| row.contains(entry.key))).map(Entry::from));
-        if is_reverse {
-            // The keys have come backwards, but the siblings of each key have not.
-            entries.reverse();
-            let keys = entries.chunk_by_mut(|one, other| one.key == other.key);
-            keys.for_each(<[Entry]>::reverse);
-        }
-        take_expired(&row, &mut entries, store.hidden_until());
-        Some((row, entries))
-    });
-    rows.filter(|(_, entries)| !entries.is_empty())
 }
 
 /// Returns the siblings of a key among entries that are sorted by key.

@@ -30,6 +30,11 @@ impl<'a> Fields<'a> {
         }
     }
 
+    /// Fails if the heads cannot be read.
+    pub(super) fn check_heads(&self) -> Result<(), Unreadable> {
+        self.initial.as_ref().map(drop).map_err(|error| *error)
+    }
+
     /// Returns the entry with the greatest timestamp.
     pub(super) fn latest(&self) -> Option<&'a Entry> {
         let entries = self.heads.iter().chain(self.later);

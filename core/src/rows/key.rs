@@ -69,6 +69,11 @@ impl RowKey {
         }))
     }
 
+    /// Takes the key of a head, which is known to be one.
+    pub(super) fn of_head(head: &str) -> Self {
+        Self(head.into())
+    }
+
     /// Returns the name of the collection.
     pub fn collection(&self) -> &str {
         self.0.split(SEPARATOR).nth(1).unwrap_or_default()

@@ -2,7 +2,7 @@
 //!
 //! Each field that changes gets a key of its own. So dots and siblings do all merging, and this
 //! module needs no state beside the store: [`Row::read`] is a pure function of the live entries of
-//! a range, and [`Indexes`] is a cache of its results. `replica::write` makes the writes.
+//! a range, and [`QueryPlanner`] has caches of its results. `replica::write` makes the writes.
 //!
 //! Architecture invariant: reading a row takes O(n log n) time for its size and never panics,
 //! for any contents of its entries.
@@ -15,18 +15,15 @@ mod ended_counts;
 mod entries;
 mod field;
 mod fields;
-mod index;
 mod key;
 mod lifetime;
 mod notes;
-mod packed_map;
 mod pruned;
-mod query;
+mod queries;
 mod register;
 pub(crate) mod released;
 mod rest;
 mod row;
-mod sort_key;
 mod subtotal;
 mod successors;
 mod sweep;
@@ -42,20 +39,21 @@ pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
 pub(crate) use entries::{entries_of, folded_entries, live_entries, rank_order, siblings_in, stored_size};
 pub(crate) use field::{Field, integer_of, items_of};
 pub(crate) use fields::{Fields, SEED_TAG};
-pub use index::Indexes;
 pub(crate) use key::{Item, Part, Place, is_name};
 pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
 pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
-pub use query::{Column, Page, Query, Selection};
+pub use queries::{
+    Column, Condition, DiskQuery, Filter, KeyRange, Page, Query, QueryPlanner, ReadAhead, Selection, StoredRows,
+    range_of_type, write_sort_key,
+};
 pub(crate) use register::{
     Candidate, FILL, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_fill, is_inert, is_marker, is_of_pin, outranks,
 };
 pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
-pub use sort_key::write_sort_key;
 pub(crate) use subtotal::{Subtotal, Total};
 pub(crate) use successors::{distinct_origins, fold};
 pub use sweep::Sweep;

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     causality::{
-        Context, Dots, Entry, EntryRef, Key, Kind, StoredValue,
+        Context, Dots, Entry, EntryRef, Key, Kind, LentEntry, StoredValue,
         counter::{self, Sum},
         distinct, subtract_ends,
     },
@@ -131,6 +131,40 @@ impl Store {
     pub fn entries<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
         let slots = self.keys.scan(scan).flat_map(|key| self.chain(key));
         slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+    }
+
+    /// Like [`Self::entries`], with only the parts that reading a row needs.
+    pub(crate) fn lend<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = LentEntry<'a>> + use<'a> {
+        let mut keys = self.keys.scan(scan);
+        let mut next = None;
+        core::iter::from_fn(
+            #[inline(always)]
+            move || {
+                loop {
+                    let (key, slot) = match next.take() {
+                        Some(sibling) => sibling,
+                        None => keys
+                            .next()
+                            .map(|key| self.keys.get(key))
+                            .map(|key| (&key.text, key.head))?,
+                    };
+                    if slot == NO_SLOT {
+                        continue;
+                    }
+                    let entry = &self.slots[slot];
+                    next = (entry.next != NO_SLOT).then_some((key, entry.next));
+                    if entry.is_visible(self.step.is_published) {
+                        return Some(LentEntry {
+                            dot: self.authors.dot(entry.dot()),
+                            key,
+                            value: &entry.value,
+                            expires: entry.is_expiring.then(|| self.expiries.get(slot)).flatten(),
+                            hlc: entry.hlc,
+                        });
+                    }
+                }
+            },
+        )
     }
 
     /// Like [`Self::entries`], for those that readers see.

@@ -21,6 +21,7 @@ mod opening;
 mod plain_writes;
 mod presence;
 mod pruning;
+mod queries;
 mod reopened;
 mod rescue;
 mod resumption;

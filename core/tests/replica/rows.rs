@@ -22,7 +22,7 @@ use crate::support::{
     settle,
 };
 
-fn meet(one: &mut Driver, other: &mut Driver) {
+pub(crate) fn meet(one: &mut Driver, other: &mut Driver) {
     connect(one, other);
     settle(one, other);
     disconnect(one, other);
@@ -59,7 +59,7 @@ fn by_title() -> Query {
 }
 
 /// Gives a replica entries that no honest one writes.
-fn forge(driver: &mut Driver, entries: impl IntoIterator<Item = (String, Vec<u8>)>) {
+pub(crate) fn forge(driver: &mut Driver, entries: impl IntoIterator<Item = (String, Vec<u8>)>) {
     let author = AuthorId([7; 16]);
     for (key, value) in entries {
         let op = Op::Put {
@@ -320,14 +320,18 @@ fn a_reader_with_many_expired_keys_sleeps_until_it_may_write() {
 fn more_queries_at_once_than_there_are_indexes_all_end() {
     let mut ann = Driver::new(1);
     let row = |n: u32| insert(&n.to_string(), &object([("title", n.into())]));
-    write(&mut ann, (0..4_000).map(row));
+    write(&mut ann, (0..40_000).map(row));
     let by_field = |n| {
-        let mut query = Query { limit: 1, ..by_title() };
+        let mut query = Query {
+            limit: 1,
+            is_declared: n % 2 == 0,
+            ..by_title()
+        };
         query.columns[0].field = format!("field {n}").into();
         query
     };
-    let mut waiting = Vec::from_iter((0..70).map(by_field));
-    for _ in 0..20 {
+    let mut waiting = Vec::from_iter((0..140).map(by_field));
+    for _ in 0..60 {
         waiting.retain(|query| ann.replica.query(query, &mut |_| Loaded::Lost, ann.now).is_none());
     }
     assert_eq!(waiting.len(), 0);
@@ -404,11 +408,25 @@ fn refuses_a_write_that_would_make_a_row_too_large() {
 }
 
 #[test]
+fn a_scan_follows_changes_between_its_steps() {
+    follows_changes_between_steps(false);
+}
+
+#[test]
 fn an_index_is_built_in_steps_and_follows_changes_between_them() {
+    follows_changes_between_steps(true);
+}
+
+fn follows_changes_between_steps(is_declared: bool) {
     let mut ann = Driver::new(1);
     let row = |n: u32| insert(&n.to_string(), &object([("title", (n * 7_919 % 30_000).into())]));
     write(&mut ann, (0..30_000).map(row));
-    let first_three = Query { limit: 3, ..by_title() };
+    write(&mut ann, (20_000..30_000).map(|n| set(&n.to_string(), "other", 1)));
+    let first_three = Query {
+        limit: 3,
+        is_declared,
+        ..by_title()
+    };
     assert_eq!(ann.replica.query(&first_three, &mut |_| Loaded::Lost, ann.now), None);
     write(
         &mut ann,

@@ -1,6 +1,7 @@
 //! The handle of an open store, with which callers read, write and subscribe.
 
 mod backups;
+mod queries;
 
 use std::{future::Future, sync::Arc};
 
@@ -9,7 +10,7 @@ use gossipstore_core::{
     membership::Membership,
     presence::PresenceDiff,
     replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, ValueState, Write, WriteBatch},
-    rows::{Loaded, Page, Query, RowKey},
+    rows::RowKey,
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -26,7 +27,6 @@ use crate::{
         local_peers::LocalConnection,
         trace::TracedMessage,
     },
-    runtime::yield_now::YieldNow,
     status::Status,
     storage::PendingFor,
     storage::{
@@ -161,53 +161,6 @@ impl Handle {
     /// `None` if they are. Long commands, and those that arrive during a long merge, take turns.
     pub fn executed(&self) -> Option<impl Future<Output = ()> + use<>> {
         self.replica.executed()
-    }
-
-    /// Returns the first page of a query of rows, and the [revision](Handle::revision) that it
-    /// shows. An index is built in slices, between which other tasks run.
-    ///
-    /// # Errors
-    /// Fails with [`StoreError::ValueNotArrived`] if it would have to leave out a row of the first
-    /// sync, and so show a part of a transaction.
-    pub fn query(&self, query: Query) -> Read<Result<(Page, u64), StoreError>> {
-        let (handle, query) = (self.clone(), Arc::new(query));
-        let replica = Arc::clone(&self.replica);
-        let step = move || {
-            let (query, now) = (Arc::clone(&query), handle.replica.now());
-            handle.read_values(move |replica, values| {
-                let mut not_arrived = None;
-                let mut load = |evicted: &ValueRef| match values.load(evicted) {
-                    Loaded::Lost if replica.value_state(&evicted.dot) == Some(ValueState::Awaited) => {
-                        not_arrived = Some(evicted.key.clone());
-                        Loaded::Pending
-                    }
-                    loaded => loaded,
-                };
-                let page = replica.query(&query, &mut load, now);
-                if let Some(key) = not_arrived {
-                    return Some(Err(StoreError::ValueNotArrived { key }));
-                }
-                if page.is_none() {
-                    values.skip_cache();
-                }
-                page.map(|page| Ok((page, values.revision())))
-            })
-        };
-        match step() {
-            Read::Now(Some(page)) => Read::Now(page),
-            _ => Read::Later(Box::pin(async move {
-                let mut yield_now = YieldNow::default();
-                loop {
-                    // Yield first: a browser polls this future in the task that did the first step.
-                    yield_now.wait().await;
-                    // Queries that build the same index would each read the values of every step.
-                    let _turn = replica.query_turn.lock().await;
-                    if let Some(page) = step().resolve().await? {
-                        return Ok(page);
-                    }
-                }
-            })),
-        }
     }
 
     /// Returns the rows of a collection with a value or a file that this device has written or

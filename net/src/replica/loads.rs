@@ -1,8 +1,10 @@
 //! Loading values that are not in memory, from the storage or from peers.
 
 use gossipstore_core::{
+    disk::{self, PointReader},
     id::Dot,
     replica::{Input, Replica, ValueRef},
+    rows::ReadAhead,
 };
 
 use super::{SharedReplica, waiters::Awaited};
@@ -53,6 +55,37 @@ impl SharedReplica {
     /// Reads values from the storage.
     pub(crate) fn load(&self, refs: Vec<ValueRef>) -> impl Future<Output = Result<Vec<Loaded>, StorageError>> + use<> {
         reads::load(self.lock().disk.reader(), refs)
+    }
+
+    /// Gives `ahead` about the first `count` pages of a range of keys.
+    pub(crate) async fn read_pages(
+        &self,
+        (mut from, until): (String, String),
+        mut count: usize,
+        ahead: &mut ReadAhead,
+    ) -> Result<(), StorageError> {
+        let reader = self.lock().disk.reader();
+        let upto = PointReader::page_key(&until);
+        while let Some(reader) = reader.as_ref().filter(|_| count > 0 && from < until) {
+            let before = from.clone();
+            for (key, record) in reader.read_ahead(&PointReader::page_key(&from), &upto, count).await? {
+                // Loading the values of a damaged page one by one reports them.
+                let Some((next, entries)) = disk::page_entries(&key, &record) else {
+                    break;
+                };
+                from = from.max(next.map_or_else(|| until.clone(), String::from));
+                ahead.push(entries, &from);
+                count = count.saturating_sub(1);
+            }
+            if from == before {
+                ahead.push(Vec::new(), &until);
+                return Ok(());
+            }
+        }
+        if reader.is_none() {
+            ahead.push(Vec::new(), &until);
+        }
+        Ok(())
     }
 
     /// Has the replica ask peers for values that the storage does not have. Resolves when the

@@ -50,6 +50,15 @@ impl Storage for MemoryStorage {
 }
 
 impl StorageReader for MemoryStorage {
+    fn read_range(
+        &self,
+        first: &[u8],
+        upto: &[u8],
+        count: usize,
+    ) -> Option<Pending<Result<Vec<Record>, StorageError>>> {
+        Some(super::read_range_of(self.clone(), first, upto, count))
+    }
+
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let records = self.records.lock().expect("no code panics while holding this lock");
         let last = records

@@ -4,6 +4,7 @@
 //! records with atomic transactions. A storage need not know the format.
 
 pub(crate) mod loading;
+mod partial_query;
 pub(crate) mod partial_store;
 pub(crate) mod reads;
 pub(crate) mod takeover;
@@ -88,6 +89,38 @@ pub trait StorageReader: fmt::Debug + MaybeSend + MaybeSync + 'static {
         let _ = (upto, count);
         Box::pin(self.last(first).map_ok(Vec::from_iter))
     }
+
+    /// Returns [`Self::last`] of `first`, and then all following records whose keys are at most
+    /// `upto`, or at least `count` of them. `None` if the storage cannot list them in their order.
+    fn read_range(
+        &self,
+        first: &[u8],
+        upto: &[u8],
+        count: usize,
+    ) -> Option<Pending<Result<Vec<Record>, StorageError>>> {
+        let _ = (first, upto, count);
+        None
+    }
+}
+
+/// Implements [`StorageReader::read_range`] for a storage that is its own reader.
+pub fn read_range_of(
+    mut storage: impl Storage + StorageReader,
+    first: &[u8],
+    upto: &[u8],
+    count: usize,
+) -> Pending<Result<Vec<Record>, StorageError>> {
+    let (mut after, end) = (first.to_vec(), [upto, &[0]].concat());
+    Box::pin(async move {
+        let mut records = Vec::from_iter(storage.last(&after).await?);
+        while records.len() <= count {
+            let next = storage.read(Some(&after), &end).await?;
+            let Some((last, _)) = next.last() else { break };
+            after.clone_from(last);
+            records.extend(next);
+        }
+        Ok(records)
+    })
 }
 
 cfg_select! {

@@ -1,9 +1,10 @@
-//! Reading single keys of a store that is still being loaded.
+//! Reading keys and rows of a store that is still being loaded.
 
+use futures::lock::Mutex;
 use gossipstore_core::{
     disk::{PointRead, PointReader, Preview, PreviewVersion},
     id::{MemberId, StoreId},
-    replica::Value,
+    replica::{Value, ValueRef},
     store::Totals,
     sync::Progress,
     time::Timestamp,
@@ -20,7 +21,7 @@ use crate::{
     storage::{Record, StorageReader},
 };
 
-/// A store that is still being loaded. Single keys can be read, and the totals are known. Reads
+/// A store that is still being loaded. Keys and rows can be read, and the totals are known. Reads
 /// return the stored state, which is current because nothing can be written before loading ends.
 #[derive(Debug)]
 pub struct PartialStore {
@@ -40,6 +41,8 @@ pub struct PartialStore {
     pub(crate) confirmation: Option<Confirmation>,
     pub(crate) backlog: Option<Progress>,
     pub(crate) reader: Box<dyn StorageReader>,
+    /// The bytes that queries have read. Its lock lets one run at a time.
+    pub(crate) queried_bytes: Mutex<u64>,
     pub(crate) kind: StorageKind,
     pub(crate) files: FilesStatus,
     pub(crate) relays: Vec<RelayStatus>,
@@ -58,12 +61,14 @@ impl PartialStore {
         match self.point_reader.read(key, page)? {
             PointRead::Value(value) => Ok(value),
             PointRead::Expiring => Err(damaged(&"a key that expires is read after loading")),
-            PointRead::Evicted(value_ref) => {
-                let found = self.last(&value_ref.record_key()).await?;
-                let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
-                value.map(Some).ok_or_else(|| damaged(&"a value is missing"))
-            }
+            PointRead::Evicted(value_ref) => self.large_value(&value_ref).await.map(Some),
         }
+    }
+
+    pub(super) async fn large_value(&self, value_ref: &ValueRef) -> Result<Value, OpenError> {
+        let found = self.last(&value_ref.record_key()).await?;
+        let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
+        value.ok_or_else(|| damaged(&"a value is missing"))
     }
 
     /// Returns the bytes of [`Handle::save_preview`](crate::Handle::save_preview), unless the data

@@ -11,7 +11,7 @@ use gossipstore_core::{
     replica::{
         Command, Event, FieldChange, FieldOperation, Input, NewRow, Operation, RowAction, Seen, Value, WriteBatch,
     },
-    rows::{Column, Indexes, Loaded, Page, Query, Row, RowKey, RowVersion, Selection},
+    rows::{Column, Loaded, Page, Query, QueryPlanner, Row, RowKey, RowVersion, Selection},
     testing::Driver,
     time::Hlc,
     wire::Gossip,
@@ -161,7 +161,12 @@ fn check_index(driver: &Driver) {
         let page = driver.replica.query(query, &mut |_| Loaded::Lost, driver.now);
         page.expect("a few rows take one step")
     };
-    let new = Indexes::default().query(driver.replica.store(), &by_fields, &mut |_| Loaded::Lost, driver.now);
+    let new = QueryPlanner::default().query(
+        driver.replica.store().into(),
+        &by_fields,
+        &mut |_| Loaded::Lost,
+        driver.now,
+    );
     assert_eq!(Some(page(&by_fields)), new, "an index follows all changes");
     let readable = |Page { mut rows, .. }: Page| {
         rows.retain(|(_, row)| row.is_ok());

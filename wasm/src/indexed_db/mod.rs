@@ -261,6 +261,15 @@ impl StorageReader for Reader {
         Box::pin(async move { record_at(read.await?) })
     }
 
+    fn read_range(
+        &self,
+        first: &[u8],
+        upto: &[u8],
+        count: usize,
+    ) -> Option<Pending<Result<Vec<Record>, StorageError>>> {
+        Some(self.read_ahead(first, upto, count))
+    }
+
     fn read_ahead(&self, first: &[u8], upto: &[u8], count: usize) -> Pending<Result<Vec<Record>, StorageError>> {
         // IndexedDB takes a count of 0 for no limit, and refuses an empty range.
         if count == 0 || first >= upto {

@@ -5,6 +5,7 @@ mod backups;
 mod files;
 mod inspection;
 mod members;
+mod pause;
 mod presences;
 mod reads;
 mod simulation;
@@ -27,12 +28,14 @@ use js_sys::Promise;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
+use self::pause::Pause;
 use crate::{
     convert::{self, Bytes},
     error::{Failure, message_of},
     event::{self, EngineEvent, EventListener},
     options,
     promise::promise,
+    query::{PackedRowPage, RowQueryRequest},
 };
 
 /// One open store: its replica and its node, which runs as a task of the page until
@@ -74,6 +77,8 @@ struct Loading {
     done: Promise,
     /// Whether another tab has taken the store over during loading.
     is_superseded: Rc<Cell<bool>>,
+    /// Held by each query of the disk.
+    pause: Rc<Pause>,
 }
 
 #[wasm_bindgen]
@@ -124,7 +129,9 @@ impl WasmStore {
         let preview = promise(read_preview(Rc::clone(&partial)));
         let partial = Rc::new(RefCell::new(Some(partial)));
         let is_superseded = Rc::new(Cell::new(false));
+        let pause = Rc::new(Pause::default());
         let done = promise({
+            let pause = Rc::clone(&pause);
             let handle = Rc::clone(&handle);
             let watched = watched.clone();
             let partial = Rc::clone(&partial);
@@ -134,7 +141,7 @@ impl WasmStore {
                 // The first rows come before the other data, and so before the network. If the
                 // storage cannot be read, loading reports that.
                 let _ = preview.await;
-                let (node, loaded) = opening.finish().await?;
+                let (node, loaded) = pause.apply_to(opening.finish()).await?;
                 if !is_superseded.get() {
                     forward_events(&loaded, &watched, listener);
                     spawn_local(node.sharing(&endpoints).run());
@@ -152,6 +159,7 @@ impl WasmStore {
                 preview,
                 done,
                 is_superseded,
+                pause,
             }),
             watched,
             lost,
@@ -198,6 +206,25 @@ impl WasmStore {
         Ok(promise(async move {
             let value = partial.get(&key).await?;
             convert::to_js(&value.map(Bytes))
+        }))
+    }
+
+    /// Answers a query from the disk while the store is loading, or resolves with `undefined` if it
+    /// has to wait. Loading pauses meanwhile, so no write changes the pages that it reads.
+    #[wasm_bindgen(js_name = queryWhileLoading, unchecked_return_type = "Promise<PackedRowPage | undefined>")]
+    pub fn query_while_loading(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
+    ) -> Result<Promise, Failure> {
+        let request: RowQueryRequest = convert::from_js(request)?;
+        let (Some(loading), Some(partial)) = (&self.loading, self.partial()) else {
+            return Ok(Promise::resolve(&JsValue::UNDEFINED));
+        };
+        let (paused, is_superseded) = (loading.pause.hold(), Rc::clone(&loading.is_superseded));
+        Ok(promise(async move {
+            let page = partial.query(request.into()).await?.filter(|_| !is_superseded.get());
+            drop(paused);
+            convert::to_js(&page.map(|page| PackedRowPage::new((page, 0))))
         }))
     }
 

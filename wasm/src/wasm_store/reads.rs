@@ -18,7 +18,7 @@ use crate::{
     error::Failure,
     page::ScanRequest,
     promise::promise,
-    query::{RowPage, RowQueryRequest},
+    query::{PackedRowPage, RowQueryRequest},
     write_request::row_key,
 };
 
@@ -108,14 +108,16 @@ impl WasmStore {
         self.read_values(move |replica, values| request.page(replica, values))
     }
 
-    /// Reads the first page of a query of rows. Returns a promise while an index is being built.
-    #[wasm_bindgen(unchecked_return_type = "RowPage | Promise<RowPage>")]
+    /// Reads the first page of a query of rows. Returns a promise if that takes several steps.
+    #[wasm_bindgen(unchecked_return_type = "PackedRowPage | Promise<PackedRowPage>")]
     pub fn query(
         &self,
         #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
         let request: RowQueryRequest = convert::from_js(request)?;
-        to_js_or_promise(self.handle()?.query(request.into()), |page| page.map(RowPage::new))
+        to_js_or_promise(self.handle()?.query(request.into()), |page| {
+            page.map(PackedRowPage::new)
+        })
     }
 
     /// Reads the document of a field. `known` are the ids of the updates that the caller has.

@@ -295,7 +295,7 @@ export class Caller {
     const own = (rows: readonly Fields[]) => rows.filter(isOwn).map((row) => describe(row, FIELDS));
     this.#expect(
       'find',
-      this.#client.rows.find({ ...query.options, limit: undefined }).then(own),
+      this.#client.rows.find({ ...query.options, offset: undefined, limit: undefined }).then(own),
       own(this.#scene.model.find(query)),
     );
   }

@@ -1,7 +1,17 @@
 /** One tab's collection and views in one schedule, with assertions against the model. */
-import type { Collection, GossipStore, ListView, Row, RowsView } from '@gossipstore/core';
+import type { Collection, GossipStore, ListView, Row, RowsView, View } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
-import { describe, encoded, expectEqual, type Fields, isFile, type Model, type ModelQuery, orderOf } from './model.js';
+import {
+  compare,
+  describe,
+  encoded,
+  expectEqual,
+  type Fields,
+  isFile,
+  type Model,
+  type ModelQuery,
+  orderOf,
+} from './model.js';
 import { FIELDS, type Plan } from './plan.js';
 import { queryOf } from './values.js';
 import type { Tab } from './world.js';
@@ -29,6 +39,11 @@ export class Client {
   readonly keys: ListView<ReadonlyMap<string, unknown>, unknown>;
   readonly #scene: Scene;
   readonly #views: { readonly query: ModelQuery; readonly view: RowsView<Fields>; readonly grown: unknown }[] = [];
+  readonly #groups: {
+    readonly query: ModelQuery;
+    readonly field: string;
+    readonly view: View<ReadonlyMap<unknown, number>>;
+  }[] = [];
   readonly #subscriptions: (() => void)[] = [];
 
   constructor({ core, store, validated }: Tab, scene: Scene, dice: Dice) {
@@ -56,6 +71,9 @@ export class Client {
     const copy = new Map<string, Fields>();
     const likes = new Map<object, number>();
     this.#views.push({ query, view, grown });
+    const field = dice.pick(['group', 'tags', 'likes']);
+    if (dice.chance(0.3))
+      this.#groups.push({ query, field, view: this.rows.groups(field, { where: query.options.where }) });
     const onChanged: Parameters<typeof view.subscribe>[0] = (rows, { changed, removed }) => {
       for (const id of removed) copy.delete(id);
       for (const row of changed) copy.set(row.id, row);
@@ -91,11 +109,26 @@ export class Client {
     for (const { query, view, grown } of this.#views) {
       await Promise.all([view.ready, grown]);
       const all = model.find(query);
-      const { limit = all.length } = query.options;
+      const { offset = 0, limit = all.length } = query.options;
       const what = `the view ${JSON.stringify(query.options, (_, value) => (typeof value === 'bigint' ? `${value}n` : value))}`;
-      expectEqual(describeAll(view.current), describeAll(all.slice(0, limit)), what);
+      expectEqual(describeAll(view.current), describeAll(all.slice(offset, offset + limit)), what);
       if (query.hasTotal) expectEqual(view.total, all.length, `the total of ${what}`);
-      expectEqual(view.hasMore, all.length > limit, `\`hasMore\` of ${what}`);
+      expectEqual(view.hasMore, all.length > offset + limit, `\`hasMore\` of ${what}`);
+    }
+    for (const { query, field, view } of this.#groups) {
+      const values = model.find({ ...query, matches: query.matchesWhere }).flatMap((row) => {
+        const value = row[field] ?? null;
+        return typeof value === 'object' && value !== null ? [...(value as Set<unknown>)] : [value];
+      });
+      const counts = Array.from(
+        Map.groupBy(values, (value) => value),
+        ([value, all]) => [value, all.length],
+      );
+      expectEqual(
+        [...(await view.ready)],
+        counts.sort(([a], [b]) => compare(a, b)),
+        `the groups of ${field}`,
+      );
     }
     const keys = [...model.keys]
       .filter(([, value]) => value !== undefined)
@@ -105,13 +138,15 @@ export class Client {
       keys.sort().slice(0, 2),
       'the view of keys',
     );
-    const all = model.find(query);
+    const all = model.find(query).slice(query.options.offset);
     const [page, count] = await Promise.all([
       this.rows.find(query.options),
       this.rows.count({ ...query.options, limit: undefined }),
     ]);
     const rest =
-      page.length > 0 ? await this.rows.find({ ...query.options, limit: undefined, after: page.at(-1) }) : [];
+      page.length > 0
+        ? await this.rows.find({ ...query.options, offset: undefined, limit: undefined, after: page.at(-1) })
+        : [];
     expectEqual([describeAll([...page, ...rest]), count], [describeAll(all), all.length], 'the result of a query');
     const values = [
       ...this.keys.current.values(),

@@ -17,6 +17,8 @@ export type Change = readonly [
 export interface ModelQuery {
   readonly options: Query<Fields>;
   readonly hasTotal: boolean;
+  /** As `matches`, without the filter. */
+  readonly matchesWhere: (row: Fields) => boolean;
   readonly matches: (row: Fields) => boolean;
 }
 
@@ -42,7 +44,7 @@ export class Model {
     return row && { id, ...DEFAULTS, ...withoutUndefined(row) };
   }
 
-  /** Returns all rows of a query, without its limit. */
+  /** Returns all rows of a query, without its offset and its limit. */
   find(query: ModelQuery): Fields[] {
     const rows = [...this.rows.keys()].map((id) => this.get(id) as Fields);
     return rows.filter(query.matches).sort(orderOf(query));

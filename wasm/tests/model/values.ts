@@ -133,14 +133,22 @@ export function queryOf(dice: Dice): ModelQuery {
     where[field] = { ...condition, ...(isNegated ? { not } : { in: some }) };
     tests.push((row) => isIn(row) !== isNegated);
   }
+  const alternative = dice.chance(0.15) ? { likes: dice.below(3) } : undefined;
+  const matchesWhere = (row: Fields) =>
+    tests.every((test) => test(row)) || (alternative !== undefined && compare(row.likes, alternative.likes) === 0);
   const filter = dice.chance(0.2) ? ({ likes }: Fields) => (likes as number) % 2 === 0 : undefined;
-  if (filter) tests.push(filter);
   const options = {
-    where,
+    where: alternative ? [where, alternative] : where,
+    offset: dice.pick([undefined, undefined, undefined, 1, 3, 30]),
     orderBy,
     locale: dice.chance(0.15) ? 'sv' : undefined,
     limit: dice.pick([1, 2, 5, undefined]),
     filter,
   };
-  return { options, hasTotal: dice.chance(0.7), matches: (row) => tests.every((test) => test(row)) };
+  return {
+    options,
+    hasTotal: dice.chance(0.7),
+    matchesWhere,
+    matches: (row) => matchesWhere(row) && (filter?.(row) ?? true),
+  };
 }

@@ -13,4 +13,4 @@ export { useFileUrl } from '../extensions/react/use-file-url.js';
 export { useStatus } from '../extensions/react/use-status.js';
 export { useStore } from '../extensions/react/use-store.js';
 export { useText } from '../extensions/react/use-text.js';
-export { useView } from '../extensions/react/use-view.js';
+export { type LiveList, type LiveResult, type UseViewOptions, useView } from '../extensions/react/use-view.js';

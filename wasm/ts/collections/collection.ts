@@ -7,8 +7,10 @@ import type { RowFormat } from '../definitions/row-format.js';
 import type { Documents } from '../documents/documents.js';
 import { rowKey } from '../hosts/requests/operation.js';
 import type { StatusTracker } from '../hosts/requests/status-tracker.js';
-import type { Query } from '../queries/query.js';
+import type { GroupOf, GroupsQuery } from '../queries/groups.js';
+import type { Query, Queryable } from '../queries/query.js';
 import { RowReads } from '../queries/row-reads.js';
+import { RowViews } from '../queries/row-views.js';
 import { UnsentRows, type UnsentSource } from '../queries/unsent-rows.js';
 import { pendingCopies, sourceCells, trackCopy } from '../rows/copies.js';
 import type {
@@ -56,8 +58,8 @@ export interface ViewQuery<T> extends Query<T> {
 /** The live rows of a query. */
 export interface RowsView<T> extends ListView<readonly Row<T>[], Row<T>> {
   /**
-   * With `count: true`, the number of rows without `limit`. It follows this tab's writes when they
-   * resolve, and may include rows that do not fit the schema.
+   * With `count: true`, the number of rows without `offset` and `limit`. It follows this tab's
+   * writes when they resolve, and may include rows that do not fit the schema.
    */
   readonly total: number | undefined;
 }
@@ -90,6 +92,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   readonly #store: CollectionStore;
   readonly #format: RowFormat;
   readonly #reads: RowReads;
+  readonly #views: RowViews;
   readonly #writes: RowWrites;
   #unsent: UnsentRows | undefined;
 
@@ -98,8 +101,10 @@ export class Collection<T = Record<string, unknown>, New = T> {
     this.name = name;
     this.#store = store;
     this.#format = format;
-    this.#reads = new RowReads(name, format, store, (cell) => this.#writes.onRead(cell));
-    this.#writes = new RowWrites(name, format, this.#reads.table, store);
+    const onRead = (cell: RowCell) => this.#writes.onRead(cell);
+    this.#views = new RowViews(name, format, store, onRead);
+    this.#reads = new RowReads(name, format, store, this.#views.table, onRead);
+    this.#writes = new RowWrites(name, format, this.#views.table, store);
   }
 
   /**
@@ -272,16 +277,17 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
-   * Returns the rows of a query. The first query of some fields builds an index; later ones cost
-   * what they return. Rows are read in pages of up to 1,000, between which other members may write.
+   * Returns the rows of a query. The engine scans the collection, and builds an index for fields
+   * that are asked for often. Rows are read in pages of up to 1,000, between which other members
+   * may write.
    */
   find(query?: Query<T>): Promise<Row<T>[]> {
     return this.#reads.find(query as never) as Promise<Row<T>[]>;
   }
 
   /**
-   * Returns the number of rows of a query. With a `filter`, a validator, an `upgrade` of any
-   * version or a condition that no index covers, it reads all of them.
+   * Returns the number of rows of a query. With a `filter`, a validator or an `upgrade` of a newer
+   * version, it reads them, because the tab may leave some out.
    */
   count(query?: Query<T>): Promise<number> {
     return this.#reads.count(query as never);
@@ -289,7 +295,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /**
    * Returns the rows that need a person's attention: those with concurrent values, those that
-   * queries leave out, and the updates of rows that were deleted meanwhile. It reads all rows.
+   * queries leave out, and the updates of rows that were deleted meanwhile. With a validator or an
+   * upgrade, it reads all rows.
    */
   conflicts(): Promise<RowConflict<T>[]> {
     return this.#reads.conflicts() as Promise<RowConflict<T>[]>;
@@ -300,13 +307,25 @@ export class Collection<T = Record<string, unknown>, New = T> {
    * more. Equal queries share one view; a `filter` must be the same function for that.
    */
   view(query?: ViewQuery<T>): RowsView<T> {
-    return this.#reads.view(query as never) as RowsView<T>;
+    return this.#views.view(query as never) as RowsView<T>;
+  }
+
+  /**
+   * Returns a live view of the number of rows for each value of a field, in the order of `orderBy`.
+   * A set or an array counts for each of its members, and a missing value for `null`. Like `total`,
+   * it follows this tab's writes when they resolve, and may include rows that do not fit the schema.
+   */
+  groups<K extends keyof Queryable<T> & string>(
+    field: K,
+    query?: GroupsQuery<T>,
+  ): View<ReadonlyMap<GroupOf<Queryable<T>[K]>, number>> {
+    return this.#views.groups(field, query as never) as never;
   }
 
   /** Returns a live view of one row. Without an id, it is loaded and empty. */
   row(id: string | undefined): View<Row<T> | undefined> {
     if (id === undefined) return NO_ROW;
-    return this.#reads.row(this.#writes.checkId('row', id)) as View<Row<T> | undefined>;
+    return this.#views.row(this.#writes.checkId('row', id)) as View<Row<T> | undefined>;
   }
 
   /**
@@ -355,7 +374,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /** @internal Returns a live view of a value that follows from one row. */
   projectedRow<V>(id: string, project: (row: Row<T> | undefined) => V): View<V> {
-    return this.#reads.row(id, project as never) as View<V>;
+    return this.#views.row(id, project as never) as View<V>;
   }
 
   /** @internal Returns the result of `tx.collection`. */

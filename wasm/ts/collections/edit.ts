@@ -9,6 +9,9 @@ import type { FieldOperator, OperatorKind } from '../rows/operators.js';
 import type { Fields, RowCell } from '../rows/row-cell.js';
 import type { Receipt } from '../writes/history.js';
 
+/** The sets that edits have made. A further edit need not sort them again. */
+const SORTED = new WeakSet<object>();
+
 export interface Edit {
   /** The name of the field in the application. */
   readonly name: string;
@@ -82,10 +85,38 @@ export function applyEdit(value: unknown, { name, kind, bytes }: Edit): unknown 
     return decodeValue(encodeValue(Object.fromEntries(properties), FILES_ANYWHERE));
   }
   if (value !== undefined && classOf(value) !== 'Set') throw wrongType(name, 'a Set');
+  const [only, ...others] = argument as unknown[];
+  if (kind === 'add' && others.length === 0 && only !== undefined && SORTED.has(value as object))
+    return withElement(value as Set<unknown>, only);
   const elements = new Set(value as Set<unknown> | undefined);
   const sizeBefore = elements.size;
   for (const element of argument as unknown[]) elements[kind === 'add' ? 'add' : 'delete'](element);
-  return elements.size === sizeBefore ? value : sorted(elements);
+  if (elements.size === sizeBefore) return value;
+  return asSorted(kind === 'remove' && SORTED.has(value as object) ? elements : sorted(elements));
+}
+
+/** Adds an element at its place in a sorted set, by binary search. */
+function withElement(set: Set<unknown>, element: unknown): Set<unknown> {
+  if (set.has(element)) return set;
+  const elements = [...set];
+  const key = keyOfElement(element);
+  let low = 0;
+  for (let high = elements.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (keyOfElement(elements[middle]) < key) low = middle + 1;
+    else high = middle;
+  }
+  elements.splice(low, 0, element);
+  return asSorted(new Set(elements));
+}
+
+function asSorted(set: Set<unknown>): Set<unknown> {
+  SORTED.add(set);
+  return set;
+}
+
+function keyOfElement(element: unknown): string {
+  return encodeValue([element]).reduce((text, byte) => text + String.fromCharCode(byte), '');
 }
 
 function incremented(name: string, value: unknown, amount: number): number {
@@ -100,10 +131,7 @@ function incremented(name: string, value: unknown, amount: number): number {
 
 /** Sorts a set as the engine does when it merges one: by the encodings of the elements. */
 export function sorted(elements: ReadonlySet<unknown>): Set<unknown> {
-  const keyed = Array.from(elements, (element) => {
-    const key = encodeValue([element]).reduce((text, byte) => text + String.fromCharCode(byte), '');
-    return { element, key };
-  });
+  const keyed = Array.from(elements, (element) => ({ element, key: keyOfElement(element) }));
   return new Set(keyed.sort((a, b) => compareBytes(a.key, b.key)).map(({ element }) => element));
 }
 

@@ -1,7 +1,6 @@
 /** The rows of a collection inside a transaction. */
 
 import type { RowFormat } from '../definitions/row-format.js';
-import { rowRequest } from '../hosts/requests/row-request.js';
 import type { Inserted, InsertOptions, NewRow, NoRowCopy, Row, RowChanges, RowFields, Update } from '../rows/row.js';
 import { type RowCell, toCell } from '../rows/row-cell.js';
 import type { TransactionRows } from '../rows/transaction-rows.js';
@@ -117,7 +116,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   async #read(id: string): Promise<NonNullable<Draft['read']>> {
     const draft = this.#draftOf(id);
     if (draft.read) return draft.read;
-    const row = await this.#tx.readRow(rowRequest(this.#collection, id), id);
+    const row = await this.#tx.readRow(this.#collection, id);
     const stored = row && toCell(row, this.#tx.files);
     draft.read = { stored, current: draft.writes.reduce((cell, { apply }) => apply(cell), stored) };
     return draft.read;

@@ -61,9 +61,13 @@ export class RowFormat {
 
   /** Whether rows may be left out, so that the engine cannot count them. See `#tryRow`. */
   get mayLeaveOut(): boolean {
-    const { validator, upgrades } = this.definition;
+    return this.definition.upgrades.size > 0 || this.mayRefuse;
+  }
+
+  /** As `mayLeaveOut`, for the rows that no upgrade converts. */
+  get mayRefuse(): boolean {
     const isOutdated = this.#store.usedUpgrades?.isOutdated(this.#owner.collection);
-    return Boolean(validator || upgrades.size > 0 || isOutdated || this.hasLeftOut);
+    return Boolean(this.definition.validator || isOutdated || this.hasLeftOut);
   }
 
   /** Whether a row has been left out. One that a view lacks may then exist. */

@@ -44,6 +44,11 @@ export class Upgrade {
       );
   }
 
+  /** The stored fields that give the field a value while it is missing: old ones, and records. */
+  get sources(): string[] {
+    return [...this.#conversions.keys()].flatMap((old) => [old, recordName(this.field, old)]);
+  }
+
   /** Returns whether this version, or one before it, writes this record. */
   knows(record: string): boolean {
     return [...this.#records.values()].some((records) => records.includes(record));

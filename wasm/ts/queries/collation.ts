@@ -1,6 +1,6 @@
 import { checkText, invalidOptions } from '../basics/check.js';
-import { keyOf } from './condition.js';
-import { compareBytes, TEXT } from './sort-key.js';
+import { idKey } from '../hosts/requests/row-request.js';
+import { compareBytes, sortKey, TEXT } from './sort-key.js';
 
 /** One item of `orderBy`. */
 export interface OrderKey {
@@ -27,26 +27,34 @@ export class Collation {
     }
   }
 
-  positionOf(row: Readonly<Record<string, unknown>>): string {
-    const parts = this.#keys.map(({ name }) => {
-      const value = Object.hasOwn(row, name) ? row[name] : undefined;
-      return this.#collator && name !== 'id' && typeof value === 'string'
-        ? TEXT + value.replaceAll(SEPARATOR, '\ufffd')
-        : keyOf(name, value);
-    });
-    return parts.join(SEPARATOR);
+  /** @param values the values of the keys before the id */
+  positionOf(values: readonly unknown[], id: string): string {
+    let position = '';
+    for (const value of values) {
+      const isCollated = this.#collator && typeof value === 'string';
+      position += (isCollated ? TEXT + value.replaceAll(SEPARATOR, '\ufffd') : sortKey(value)) + SEPARATOR;
+    }
+    return position + idKey(id);
+  }
+
+  /** Returns whether two values of the first key are texts, and the first one is shown later. */
+  isTextAfter(one: unknown, other: unknown): boolean {
+    if (!this.#collator || typeof one !== 'string' || typeof other !== 'string') return false;
+    if (one.includes(SEPARATOR) || other.includes(SEPARATOR)) return false;
+    return this.#collator.compare(one, other) * (this.#keys[0]?.isDescending ? -1 : 1) > 0;
   }
 
   readonly compare = (a: string, b: string): number => {
-    const ours = a.split(SEPARATOR);
-    const theirs = b.split(SEPARATOR);
-    for (const [i, { name, isDescending }] of this.#keys.entries()) {
-      const one = ours[i] as string;
-      const other = theirs[i] as string;
+    let [ours, theirs] = [0, 0];
+    for (const { name, isDescending } of this.#keys) {
+      const one = a.slice(ours, name === 'id' ? undefined : a.indexOf(SEPARATOR, ours));
+      const other = b.slice(theirs, name === 'id' ? undefined : b.indexOf(SEPARATOR, theirs));
       const areTexts = name !== 'id' && one[0] === TEXT && other[0] === TEXT;
       const order =
         areTexts && this.#collator ? this.#collator.compare(one.slice(1), other.slice(1)) : compareBytes(one, other);
       if (order !== 0) return isDescending ? -order : order;
+      ours += one.length + 1;
+      theirs += other.length + 1;
     }
     return 0;
   };

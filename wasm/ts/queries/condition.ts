@@ -2,6 +2,7 @@
 import { classOf, isPlainObject } from '../basics/built-in.js';
 import { checkText, invalidOptions } from '../basics/check.js';
 import { encodeValue } from '../data/codec/codec.js';
+import type { FieldCondition } from '../gossipstore.js';
 import { idKey } from '../hosts/requests/row-request.js';
 import { type Fields, own } from '../rows/row-cell.js';
 import { END, rangeOfType, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
@@ -31,15 +32,8 @@ export type ConditionOn<V> = [NonNullable<V>] extends [ReadonlySet<infer E> | re
 /** The first position, and the first one after the range. */
 export type KeyRange = readonly [from: string, until: string];
 
-export interface Condition {
-  /** They ascend, and do not overlap. */
-  readonly ranges: readonly KeyRange[];
-  /** Whether each range has a single value, whose sort key is its start. */
-  readonly isValues?: boolean;
-  /** The condition that a member of the value must meet. */
-  readonly has?: Condition;
-  readonly not?: Condition;
-}
+/** The engine tests it in the same way, as `wasm/tests/vectors/conditions.json` checks. */
+export type Condition = FieldCondition;
 
 export const EVERYTHING: KeyRange = ['', END];
 
@@ -63,7 +57,7 @@ export function parseCondition(method: string, name: string, given: unknown): Co
   const isOperator = (key: string) => OPERATORS.includes(key) || FOREIGN_OPERATOR.test(key);
   const hasOperators = isPlainObject(given) && Object.keys(given).some(isOperator);
   if (name.startsWith('$') || (/^(and|or|not)$/i.test(name) && !hasOperators && [given].flat().some(isPlainObject)))
-    throw refusal('is no operator; write { field: { in: [a, b] } } or { field: { not: a } }, or use `filter`');
+    throw refusal('is no operator; write `where: [a, b]` for either of two, or { field: { not: a } }, or use `filter`');
   if (given === undefined) throw refusal('is undefined; leave it out for all rows, or pass null for those without it');
   if (isPlainObject(given) && Object.keys(given).length === 0)
     throw refusal('has an empty condition; leave the field out for all rows, or write { in: [{}] } for that value');

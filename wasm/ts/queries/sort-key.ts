@@ -1,7 +1,7 @@
 /**
  * Sort keys: texts of bytes that sort in the order of queries. They are those of the engine's
- * indexes (`core/src/rows/sort_key.rs`, and "Queries" in PROTOCOL.md), so a tab can place a changed
- * row without asking the engine.
+ * queries (`core/src/rows/queries/sort_key.rs`, and PROTOCOL.md), so a tab can place a changed row
+ * without asking the engine.
  *
  * Each character of a key stands for one byte. The first gives the type of the value, and so orders
  * values of different types. No key is a prefix of another, so keys can be concatenated. The

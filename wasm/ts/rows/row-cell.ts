@@ -41,8 +41,7 @@ export interface RowCell {
     /** Returns the stored fields that `row` does not show, and a copy must keep. */
     hiddenFields(cell: RowCell): Fields;
   };
-  /** A cache of the last prefix and position in a query, and the name of its index. */
-  prefix?: string;
+  /** A cache of the last position in a query, and the name of its order. */
   position?: string;
   index?: string;
 }

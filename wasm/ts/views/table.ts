@@ -7,6 +7,7 @@ import { isStorageFailure, isStorePartial } from '../basics/errors.js';
 import { setRealTimeout } from '../basics/platform/timers.js';
 import type { ChangedEvent } from '../hosts/requests/host.js';
 import { Load, type LoadKind } from './load.js';
+import { Routes } from './routes.js';
 import { type Cell, type Slot, SPARE_ITEMS, type Window } from './window.js';
 
 /** How long a view waits before it asks a failing storage again. */
@@ -19,6 +20,8 @@ export type Patch<C> = (cell: C | undefined) => C | undefined;
 export interface CellType<C> {
   /** Returns the cells that an event changes, or `undefined` if it has left some out. */
   changesIn(event: ChangedEvent): ReadonlyMap<string, C | undefined> | undefined;
+  /** Returns the only fields that an event has changed in existing cells, if it says so. */
+  fieldsIn?(event: ChangedEvent): readonly string[] | undefined;
   /** Returns the cell to show for `after`, with the objects of `before` where they are equal. */
   reuse(before: C, after: C): C;
   /** Whether the cells describe the store itself, so that `clear` leaves them alone. */
@@ -40,10 +43,16 @@ export class Table<C extends Cell> {
   readonly #slots = new Map<string, Slot<C>>();
   readonly #patched = new Set<Slot<C>>();
   /** The windows of ranges, and those of single ids by their id. */
-  readonly #ranges = new Set<Window<C>>();
+  readonly #ranges = new Routes<C, Window<C>>();
   readonly #singles = new Map<string, Set<Window<C>>>();
   readonly #loads = new Map<Window<C>, Load<C>>();
+  /** The windows whose loads have all their pages. */
+  readonly #read = new Set<Window<C>>();
   readonly #counting = new Set<Window<C>>();
+  /** The windows that skip an offset, which a change may have moved. */
+  readonly #shifted = new Set<Window<C>>();
+  /** The windows whose totals or offsets the incoming changes may concern. */
+  readonly #concerned = new Set<Window<C>>();
   /** The windows that cannot be loaded until more values of the first sync have arrived. */
   readonly #suspended = new Set<Window<C>>();
   /** The reported changes that views do not show yet. */
@@ -52,6 +61,8 @@ export class Table<C extends Cell> {
   #isStale = false;
   /** The revision of the last change. */
   #changedAt = 0;
+  /** How often changes were reported, or may have been missed. */
+  changeCount = 0;
   /** The slots whose shown cells the windows do not have yet. */
   #moved = new Set<Slot<C>>();
   /** The slots whose stored cells or patches have changed since `shown` was computed. */
@@ -66,7 +77,7 @@ export class Table<C extends Cell> {
   }
 
   get hasWindows(): boolean {
-    return this.#ranges.size + this.#singles.size > 0;
+    return !this.#ranges.isEmpty || this.#singles.size > 0;
   }
 
   /** Whether a window waits for its first load. One that is suspended does not count. */
@@ -89,8 +100,8 @@ export class Table<C extends Cell> {
 
   /** Returns a cell as views show it, but only if a subscriber has it in its result. */
   seen(id: string): C | undefined {
-    const isSeen = this.someWindow(id, (window) => window.isSubscribed && window.shows(id));
-    return isSeen ? this.#slots.get(id)?.shown : undefined;
+    const slot = this.#slots.get(id);
+    return slot?.holders.some((window) => window.isSubscribed && window.shows(id)) ? slot.shown : undefined;
   }
 
   /** Returns the ids of the shown cells that `clear` deletes. */
@@ -98,10 +109,10 @@ export class Table<C extends Cell> {
     return this.#type.isMetadata ? [] : [...this.#slots.keys()];
   }
 
-  /** Returns whether one of the windows that can have this id passes a test. */
+  /** Returns whether one of the windows that can have this id with any content passes a test. */
   someWindow(id: string, test: (window: Window<C>) => boolean): boolean {
     for (const window of this.#singles.get(id) ?? NO_PATCHES) if (test(window)) return true;
-    for (const window of this.#ranges) if (test(window)) return true;
+    for (const window of this.#ranges.unrouted) if (test(window)) return true;
     return false;
   }
 
@@ -129,12 +140,10 @@ export class Table<C extends Cell> {
 
   close(window: Window<C>): void {
     const { id } = window.selection;
-    const windows = id === undefined ? this.#ranges : this.#singles.get(id);
-    windows?.delete(window);
-    if (id !== undefined && windows?.size === 0) this.#singles.delete(id);
+    if (id === undefined) this.#ranges.delete(window);
+    else if (this.#singles.get(id)?.delete(window) && this.#singles.get(id)?.size === 0) this.#singles.delete(id);
     this.#cancelLoad(window);
-    this.#counting.delete(window);
-    this.#dirtyWindows.delete(window);
+    for (const windows of [this.#counting, this.#shifted, this.#concerned, this.#dirtyWindows]) windows.delete(window);
     for (const slot of this.#installed.get(window) ?? NO_PATCHES) this.#moved.add(slot);
     this.#installed.delete(window);
     window.close(this.#moved);
@@ -177,9 +186,11 @@ export class Table<C extends Cell> {
     const changes = this.#type.changesIn(event);
     if (changes?.size === 0) return;
     this.#changedAt = event.revision;
+    this.changeCount += 1;
+    this.#noteConcerned(changes, changes && this.#type.fieldsIn?.(event));
     for (const load of this.#loads.values()) load.onChanged(changes, event.revision);
     if (changes) for (const [id, cell] of changes) this.#incoming.set(id, cell);
-    else this.#reload((load) => load.kind !== 'refill' && !(load.result && load.isOutdated));
+    else this.#reload((load) => load.kind !== 'refill' && load.kind !== 'shift' && !(load.result && load.isOutdated));
     this.resume();
   }
 
@@ -191,7 +202,11 @@ export class Table<C extends Cell> {
   /** Handles a new leader, which counts revisions anew. Changes may have been missed. */
   onReopened(): void {
     this.#changedAt = 0;
-    for (const window of this.#windows()) window.counted &&= { ...window.counted, revision: -1 };
+    this.changeCount += 1;
+    for (const window of this.#windows()) {
+      window.counted &&= { ...window.counted, revision: -1 };
+      window.changedAt = 0;
+    }
     this.#reload(() => false);
   }
 
@@ -215,19 +230,25 @@ export class Table<C extends Cell> {
    */
   isSettled(revision: number): boolean {
     for (const [window, { kind }] of this.#loads) if (kind === 'refill' && window.isShort(1)) return false;
-    const countedAt = Math.min(revision, this.#changedAt);
-    return [...this.#counting].every((window) => (window.counted?.revision ?? -1) >= countedAt);
+    for (const { counted, changedAt } of this.#counting)
+      if ((counted?.revision ?? -1) < Math.min(revision, changedAt)) return false;
+    for (const window of this.#shifted)
+      if (this.#loads.has(window) && window.startedAt < Math.min(revision, window.changedAt)) return false;
+    return true;
   }
 
   /** Takes the reported changes and the finished loads into the stored cells. */
   advance(revision: number): void {
     if (this.#isStale) for (const id of this.#slots.keys()) this.#store(id, undefined);
     for (const [id, cell] of this.#incoming) this.#store(id, cell);
-    const hasChanged = this.#isStale || this.#incoming.size > 0;
     this.#incoming.clear();
-    for (const [window, load] of this.#loads) if (isReady(load, revision)) this.#install(window, load);
+    for (const window of this.#isStale ? this.#loads.keys() : this.#read) {
+      const load = this.#loads.get(window) as Load<C>;
+      if (isReady(load, revision)) this.#install(window, load);
+    }
     this.#isStale = false;
-    if (hasChanged) for (const window of this.#ranges) if (window.selection.count) this.#dirtyWindows.add(window);
+    for (const window of this.#concerned) this.#dirtyWindows.add(window);
+    this.#concerned.clear();
   }
 
   /** Moves all changed cells in the windows. Returns the windows whose views may have changed. */
@@ -238,16 +259,17 @@ export class Table<C extends Cell> {
     this.#moved = new Set();
     for (const [window, slots] of this.#installed) {
       window.place(slots, released);
-      for (const slot of slots) if (slot.holders === 0) released.add(slot);
+      for (const slot of slots) if (slot.holders.length === 0) released.add(slot);
     }
     this.#installed.clear();
-    if (moved.size > 0) for (const window of this.#ranges) this.#placeIn(window, moved, released);
+    if (moved.size > 0) for (const window of this.#ranges.unrouted) this.#placeIn(window, moved, released);
+    for (const [window, slots] of this.#routed(moved)) this.#placeIn(window, slots, released);
     for (const slot of this.#singles.size > 0 ? moved : NO_PATCHES) {
       for (const window of this.#singles.get(slot.id) ?? NO_PATCHES) this.#placeIn(window, new Set([slot]), released);
     }
     for (const window of this.#dirtyWindows) window.trim(released);
     for (const slot of [...moved, ...released]) {
-      if (slot.holders === 0 && slot.patches.length === 0) this.#slots.delete(slot.id);
+      if (slot.holders.length === 0 && slot.patches.length === 0) this.#slots.delete(slot.id);
     }
     const dirty = [...this.#dirtyWindows];
     this.#dirtyWindows.clear();
@@ -255,16 +277,41 @@ export class Table<C extends Cell> {
     return dirty;
   }
 
+  /** Returns the windows with a route that some slots have left or may enter, each with those. */
+  #routed(slots: ReadonlySet<Slot<C>>): Map<Window<C>, Set<Slot<C>>> {
+    const routed = new Map<Window<C>, Set<Slot<C>>>();
+    for (const slot of slots) {
+      const add = (window: Window<C>) => routed.set(window, (routed.get(window) ?? new Set()).add(slot));
+      for (const window of slot.holders) if (window.selection.route) add(window);
+      if (slot.shown) this.#ranges.forCell(slot.shown, add);
+    }
+    return routed;
+  }
+
+  /** Notes the windows whose totals or offsets may have changed. */
+  #noteConcerned(changes: ReadonlyMap<string, C | undefined> | undefined, fields: readonly string[] | undefined): void {
+    const note = (window: Window<C>) => {
+      window.changedAt = this.#changedAt;
+      if (window.selection.count || window.selection.skips) this.#concerned.add(window);
+    };
+    this.#ranges.unrouted.forEach(note);
+    this.#ranges.forChanged(fields, note);
+    for (const cell of changes?.values() ?? NO_PATCHES) if (cell) this.#ranges.forCell(cell, note);
+  }
+
   #placeIn(window: Window<C>, slots: ReadonlySet<Slot<C>>, released: Set<Slot<C>>): void {
     if (window.place(slots, released)) this.#dirtyWindows.add(window);
   }
 
-  /** Starts the queries that a changed window needs: for more cells, and for its total. */
+  /** Starts the queries that a changed window needs: for its offset, more cells and its total. */
   #complete(window: Window<C>): void {
     if (!window.isLoaded || this.#isStale) return;
-    if (window.isShort(SPARE_ITEMS / 2) && !this.#loads.has(window)) this.#load(window, 'refill');
-    const { count } = window.selection;
-    const isCurrent = window.end === undefined || (window.counted?.revision ?? -1) >= this.#changedAt;
+    const { count, skips } = window.selection;
+    const isShifted = skips && window.startedAt < window.changedAt;
+    this.#shifted[isShifted ? 'add' : 'delete'](window);
+    if ((isShifted || window.isShort(SPARE_ITEMS / 2)) && !this.#loads.has(window))
+      this.#load(window, isShifted ? 'shift' : 'refill');
+    const isCurrent = !window.needsCount || (window.counted?.revision ?? -1) >= window.changedAt;
     if (!count || isCurrent || this.#counting.has(window)) return;
     this.#counting.add(window);
     const onCounted = (counted: Window<C>['counted']) => {
@@ -276,12 +323,13 @@ export class Table<C extends Cell> {
     };
     count(false).then(onCounted, (error) => {
       this.#host.reportError(error);
-      onCounted({ count: window.total, revision: this.#changedAt });
+      onCounted({ ...window.counted, count: window.total, revision: this.#changedAt });
     });
   }
 
   #install(window: Window<C>, load: Load<C>): void {
     this.#loads.delete(window);
+    this.#read.delete(window);
     this.#dirtyWindows.add(window);
     // The window was trimmed meanwhile, so the page does not follow its end.
     if (load.kind === 'refill' && load.after !== window.end) return;
@@ -293,10 +341,15 @@ export class Table<C extends Cell> {
       if (!slot) continue;
       slots.add(slot);
       // Other windows have got the present state of their cells by events.
-      if (slot.holders > 0 && slot.stored) continue;
+      if (slot.holders.length > 0 && slot.stored) continue;
       slot.stored = cell;
-      if (slot.holders > 0 || slot.patches.length > 0) this.#outdated.add(slot);
+      if (slot.holders.length > 0 || slot.patches.length > 0) this.#outdated.add(slot);
       else slot.shown = cell;
+    }
+    if (load.kind !== 'refill') {
+      window.start = load.skipped;
+      window.isBeyondAll = load.result?.isEmpty === true;
+      window.startedAt = load.firstRevision;
     }
     window.end = load.result?.last;
     window.isLoaded = true;
@@ -324,8 +377,9 @@ export class Table<C extends Cell> {
     const count = window.limit + SPARE_ITEMS - (kind === 'refill' ? window.size : 0);
     const onDone = () => {
       if (load.isCancelled) return;
-      if (load.isOutdated) this.#load(window, kind);
-      else this.#host.update();
+      if (load.isOutdated) return this.#load(window, kind);
+      if (this.#loads.get(window) === load) this.#read.add(window);
+      this.#host.update();
     };
     const changedAt = this.#changedAt;
     load.run(selection, selection.holdsAll ? Number.POSITIVE_INFINITY : count, window.limit).then(onDone, (error) => {
@@ -358,10 +412,11 @@ export class Table<C extends Cell> {
     if (load) load.isCancelled = true;
     this.#suspended.delete(window);
     this.#loads.delete(window);
+    this.#read.delete(window);
   }
 
   #windows(): Window<C>[] {
-    return [...this.#ranges, ...[...this.#singles.values()].flatMap((windows) => [...windows])];
+    return [...this.#ranges.all, ...[...this.#singles.values()].flatMap((windows) => [...windows])];
   }
 
   #store(id: string, cell: C | undefined): void {
@@ -385,7 +440,7 @@ export class Table<C extends Cell> {
   }
 
   #slotOf(id: string): Slot<C> {
-    const slot = this.#slots.get(id) ?? { id, stored: undefined, patches: NO_PATCHES, shown: undefined, holders: 0 };
+    const slot = this.#slots.get(id) ?? { id, stored: undefined, patches: NO_PATCHES, shown: undefined, holders: [] };
     this.#slots.set(id, slot);
     return slot;
   }

@@ -3,7 +3,7 @@ import { invalidOptions } from '../basics/check.js';
 import { afterFirstCall } from '../basics/platform/listeners.js';
 import type { Arrival } from './arrival.js';
 import { Signal } from './signal.js';
-import type { Placed, Window } from './window.js';
+import type { Counted, Placed, Window } from './window.js';
 
 /**
  * A live result. `current` includes this tab's writes of keys, its inserts, and its changes of the
@@ -65,18 +65,21 @@ export interface ListView<T, Item> extends View<T> {
 /** Turns the items of a window into the values that the application gets. */
 export interface Projection<T, Item> {
   /** Returns the result. */
-  all(entries: readonly Placed[]): T;
-  /** Returns an item of `ViewChanges`. */
-  one(entry: Placed): Item;
+  all(entries: readonly Placed[], counted?: Counted): T;
+  /** Returns an item of `ViewChanges`. Default: the item of the window. */
+  readonly one?: (entry: Placed) => Item;
 }
 
 /** The parts of a window that a view reads. */
 type Source = Pick<
   Window<unknown>,
-  'limit' | 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'onChange'
+  'limit' | 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'counted' | 'onChange'
 > & {
   readonly visible: readonly Placed[];
-  readonly selection: Pick<Window<unknown>['selection'], 'limit' | 'compare' | 'count' | 'id' | 'filter'>;
+  readonly selection: Pick<
+    Window<unknown>['selection'],
+    'limit' | 'compare' | 'count' | 'countsOthers' | 'id' | 'filter'
+  >;
 };
 
 /** The view of a window. */
@@ -91,6 +94,7 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   #current: T;
   /** The entries that `#current` was made of. */
   #projected: readonly Placed[] | undefined;
+  #projectedCount: Counted | undefined;
 
   /** @param subscribed holds the view while it has subscribers */
   constructor(
@@ -112,9 +116,12 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   }
 
   get current(): T {
-    const { visible } = this.#window;
-    if (visible !== this.#projected) this.#current = this.#projection.all(visible);
+    const { visible, selection } = this.#window;
+    const counted = selection.countsOthers ? this.#window.counted : undefined;
+    if (visible !== this.#projected || counted !== this.#projectedCount)
+      this.#current = this.#projection.all(visible, counted);
     this.#projected = visible;
+    this.#projectedCount = counted;
     return this.#current;
   }
 
@@ -135,7 +142,12 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   }
 
   get total(): number | undefined {
-    return this.#window.selection.count && this.#window.total;
+    return this.isList && this.#window.selection.count ? this.#window.total : undefined;
+  }
+
+  get isList(): boolean {
+    const { countsOthers, id } = this.#window.selection;
+    return !countsOthers && id === undefined;
   }
 
   /**
@@ -155,12 +167,17 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   readonly subscribe = (listener: (current: T, changes: ViewChanges<Item>) => void): (() => void) => {
     let entries: readonly Placed[] = [];
     let state: string | undefined;
+    let groups: T | undefined;
     const call = () => {
       const before = entries;
       const stateBefore = state;
+      const groupsBefore = groups;
+      const { countsOthers } = this.#window.selection;
+      if (countsOthers) groups = this.current;
       entries = this.#window.visible;
       state = `${this.loaded} ${this.hasMore} ${this.total}`;
-      if (entries !== before || state !== stateBefore) listener(this.current, this.#changes(before, entries));
+      const hasChanged = countsOthers ? groups !== groupsBefore : entries !== before;
+      if (hasChanged || state !== stateBefore) listener(this.current, this.#changes(before, entries));
     };
     const unsubscribe = this.#signal.subscribe(call);
     this.#subscribed.add(this);
@@ -193,7 +210,7 @@ export class LiveView<T, Item> implements ListView<T, Item> {
     }
     for (const { slot } of before.slice(i)) left.add(slot.id);
     for (const { slot } of changed) left.delete(slot.id);
-    return { changed: changed.map(this.#projection.one), removed: [...left] };
+    return { changed: changed.map(this.#projection.one ?? (({ item }) => item as Item)), removed: [...left] };
   }
 }
 

@@ -3,6 +3,8 @@
  * shows, so that most removals need no query.
  */
 
+import type { Route } from './routes.js';
+
 /** An immutable state of a row or a key. */
 export interface Cell {
   readonly id: string;
@@ -17,21 +19,27 @@ export interface Slot<C> {
   patches: readonly ((cell: C | undefined) => C | undefined)[];
   /** `stored` after the patches. */
   shown: C | undefined;
-  /** The number of windows that have it. */
-  holders: number;
+  /** The windows that have it. */
+  readonly holders: Window<C>[];
 }
 
-/** Cells in the order of a selection, all read at one moment. */
+/** The cells of a selection up to a position. */
 export interface CellPage<C> {
   readonly cells: readonly C[];
   /** The last position that the page covers. `undefined` if it reaches the end. */
-  readonly last: string | undefined;
+  readonly last?: string | undefined;
+  /** The position of the last cell that the offset has skipped. */
+  readonly skipped?: string | undefined;
+  /** The revisions of its last read, and of its first one if there were several. */
   readonly revision: number;
+  readonly firstRevision?: number;
 }
 
 /** The number of all selected cells at a revision. */
 export interface Counted {
   readonly count: number;
+  /** For each encoded value of a field, the number of those that have it. */
+  readonly groups?: readonly (readonly [value: Uint8Array, count: number])[] | undefined;
   readonly revision: number;
 }
 
@@ -43,6 +51,11 @@ export interface Selection<C> {
   readonly prefix: string;
   /** The limit with which a window begins. */
   readonly limit: number;
+  /** How many of the first items the view leaves out. The limit includes them. */
+  readonly hidden?: number;
+  /** Whether its first page skips an offset, which each change may move. */
+  readonly skips?: boolean;
+  readonly route?: Route<C> | undefined;
   /** Whether the window needs all cells, to sort or count them. Pages may then have any order. */
   readonly holdsAll?: boolean;
   /** The application's own test, which is part of the view's identity. */
@@ -62,6 +75,8 @@ export interface Selection<C> {
   read(after: string | undefined, limit: number, isFirst: boolean): Promise<CellPage<C>>;
   /** Set if the view has a total. */
   readonly count?: ((isFirst: boolean) => Promise<Counted>) | undefined;
+  /** Whether that counts other cells than those that the window has. */
+  readonly countsOthers?: boolean;
 }
 
 /** An item at its position. */
@@ -80,7 +95,7 @@ interface Entry<C> extends Placed {
  */
 export const SPARE_ITEMS = 16;
 
-/** With more changes than this, sorting all entries is faster than moving each. */
+/** With more changes than this, merging them with the other entries is faster than moving each. */
 const SINGLE_MOVES_MAX = 32;
 
 export class Window<C> {
@@ -94,6 +109,13 @@ export class Window<C> {
   /** Whether entries have moved since `#visible` was made. */
   #hasMoved = false;
   readonly #byId = new Map<string, Entry<C>>();
+  /** The last position before the window, if it skips cells. */
+  start: string | undefined;
+  /** Whether its offset has skipped all cells, so that it may skip new ones, too. */
+  isBeyondAll = false;
+  /** The revisions of the last change that may concern it, and of the load that found its start. */
+  changedAt = 0;
+  startedAt = 0;
   /** The last position that the window covers. `undefined` if it covers all. */
   end: string | undefined;
   isLoaded = false;
@@ -119,8 +141,12 @@ export class Window<C> {
   /** Returns whether an item is in the result, and not one of the spare items. */
   shows(id: string): boolean {
     const entry = this.#byId.get(id);
-    const firstSpare = this.#entries[this.limit];
-    return entry !== undefined && (!firstSpare || this.selection.compare(entry.position, firstSpare.position) < 0);
+    const isBefore = (at: number) => {
+      const other = this.#entries[at];
+      return !other || this.selection.compare((entry as Entry<C>).position, other.position) < 0;
+    };
+    const { hidden } = this.selection;
+    return entry !== undefined && isBefore(this.limit) && !(hidden && isBefore(hidden));
   }
 
   /** Returns whether the window would have this id if it existed. */
@@ -140,7 +166,7 @@ export class Window<C> {
   get visible(): readonly Entry<C>[] {
     if (!this.#hasMoved) return this.#visible;
     this.#hasMoved = false;
-    const entries = this.#entries.slice(0, this.limit);
+    const entries = this.#entries.slice(this.selection.hidden, this.limit);
     const isSame =
       entries.length === this.#visible.length && entries.every(({ item }, i) => item === this.#visible[i]?.item);
     if (!isSame) this.#visible = entries;
@@ -153,7 +179,13 @@ export class Window<C> {
 
   /** The number of all selected items, as far as it is known. */
   get total(): number {
-    return this.end === undefined ? this.size : Math.max(this.size, this.counted?.count ?? 0);
+    return this.needsCount ? Math.max(this.size, this.counted?.count ?? 0) : this.size;
+  }
+
+  /** Whether the view has a total that does not follow from the window's own items. */
+  get needsCount(): boolean {
+    const { count, countsOthers, skips } = this.selection;
+    return count !== undefined && Boolean(this.end !== undefined || countsOthers || skips);
   }
 
   /** Whether there are more items, and the window has fewer than its limit plus `spare`. */
@@ -181,9 +213,9 @@ export class Window<C> {
     if (moves.length === 0) return false;
     this.#hasMoved = true;
     if (moves.length > SINGLE_MOVES_MAX) {
-      const kept = this.#entries.filter((entry) => this.#byId.get(entry.slot.id) === entry);
-      this.#entries = kept.concat(moves.flatMap(([, after]) => after ?? []));
-      this.#entries.sort((a, b) => compare(a.position, b.position));
+      const left = new Set(moves.map(([before]) => before).filter(Boolean));
+      if (left.size > 0) this.#entries = this.#entries.filter((entry) => !left.has(entry));
+      this.#merge(moves.flatMap(([, after]) => after ?? []).sort((a, b) => compare(a.position, b.position)));
     } else {
       for (const [before] of moves) if (before) this.#entries.splice(this.#indexOf(before.position), 1);
       for (const [, after] of moves) if (after) this.#entries.splice(this.#indexOf(after.position), 0, after);
@@ -215,7 +247,9 @@ export class Window<C> {
     this.close(released);
     this.#hasMoved = true;
     this.isLoaded = false;
+    this.start = undefined;
     this.end = undefined;
+    this.counted = undefined;
     this.loaded = this.#promiseLoaded();
   }
 
@@ -234,21 +268,35 @@ export class Window<C> {
   }
 
   #entryOf(slot: Slot<C>): Entry<C> | undefined {
-    const { selection, end } = this;
+    const { selection, start, end } = this;
+    if (selection.skips && (!this.isLoaded || this.isBeyondAll)) return undefined;
     const position = slot.shown && selection.positionOf(slot.shown);
     if (position === undefined || (end !== undefined && selection.compare(position, end) > 0)) return undefined;
+    if (start !== undefined && selection.compare(position, start) <= 0) return undefined;
     const item = selection.itemOf(slot.shown as C);
     return item === undefined ? undefined : { position, item, slot };
   }
 
+  /** Adds sorted entries. Those of a further page all come after the others, and move none. */
+  #merge(added: readonly Entry<C>[]): void {
+    const later = added[0] ? this.#entries.splice(this.#indexOf(added[0].position)) : [];
+    let at = 0;
+    for (const entry of added) {
+      for (; at < later.length && this.selection.compare((later[at] as Entry<C>).position, entry.position) < 0; at += 1)
+        this.#entries.push(later[at] as Entry<C>);
+      this.#entries.push(entry);
+    }
+    for (; at < later.length; at += 1) this.#entries.push(later[at] as Entry<C>);
+  }
+
   #hold(entry: Entry<C>, before: Entry<C> | undefined): void {
     this.#byId.set(entry.slot.id, entry);
-    if (!before) entry.slot.holders += 1;
+    if (!before) entry.slot.holders.push(this);
   }
 
   #release({ slot }: Entry<C>, released: Set<Slot<C>>): void {
     this.#byId.delete(slot.id);
-    slot.holders -= 1;
+    slot.holders.splice(slot.holders.indexOf(this), 1);
     released.add(slot);
   }
 

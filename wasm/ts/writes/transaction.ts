@@ -24,7 +24,7 @@ import type {
 } from '../data/values/schema-types.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import type { Read, Written } from '../data/values/value-types.js';
-import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
+import type { EncodedRow, EncodedSiblings, Limits } from '../gossipstore.js';
 import type { Context } from '../hosts/requests/host.js';
 import { type Put, put } from '../hosts/requests/operation.js';
 import {
@@ -37,6 +37,7 @@ import {
 } from '../keys/siblings.js';
 import type { Copy } from '../rows/copies.js';
 import type { TransactionRows } from '../rows/transaction-rows.js';
+import { RowReader } from './row-reader.js';
 import type { Access, Commit, Write } from './writer.js';
 
 /** The store that a transaction belongs to. */
@@ -69,6 +70,7 @@ export class Transaction<S extends Schema = Schema> {
   readonly #collection: TransactionStore['collection'];
   /** For each key, its writes that still have an effect. */
   readonly #writes = new Map<string, Put[]>();
+  readonly #rowReader = new RowReader((request) => this.read({ call: 'query', ...request, isExpected: true }));
   readonly #readSet = new Map<string, Context>();
   readonly #rowWrites: Write[] = [];
   readonly #expectedRows: [collection: string, id: string, version: string][] = [];
@@ -184,11 +186,11 @@ export class Transaction<S extends Schema = Schema> {
   }
 
   /** @internal Reads a row. If it changes before the commit, the callback is run again. */
-  async readRow(request: RowQueryRequest, id: string): Promise<EncodedRow | undefined> {
-    const [row] = (await this.read({ call: 'query', ...request, isExpected: true })).rows;
+  async readRow(collection: string, id: string): Promise<EncodedRow | undefined> {
+    const row = await this.#rowReader.read(collection, id);
     // The version '' expects that the row is still absent. An unreadable row has no version, so the
     // commit cannot check it.
-    if (!row || 'version' in row) this.#expectedRows.push([request.collection, id, row?.version ?? '']);
+    if (!row || 'version' in row) this.#expectedRows.push([collection, id, row?.version ?? '']);
     return row;
   }
 

@@ -39,7 +39,7 @@ impl Replica {
     /// Tells the indexes and the callers about the changes of a step.
     pub(in crate::replica) fn report_changes(&mut self, changes: Vec<Change>) {
         if !changes.is_empty() {
-            self.indexes.get_mut().on_changes(&changes);
+            self.queries.get_mut().on_changes(&changes);
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
     }

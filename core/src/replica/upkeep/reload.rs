@@ -165,7 +165,7 @@ impl Replica {
         let (Batch { removed, .. }, changes) = edit.finish(Origin::Remote);
         self.report_changes(changes);
         self.store = empty_store(&self.config, &mut self.random);
-        self.indexes.take();
+        self.queries.take();
         self.fetcher = Default::default();
         self.acceptance = Default::default();
         self.commands.author = None;

@@ -29,10 +29,10 @@ pub(super) fn check(device: &Device, rows: &[(&str, Row)], random: &mut Random) 
     };
     if random.chance(80) {
         let column = |field: &str, default| Column {
-            field: field.into(),
             default,
-            is_descending: false,
+            ..Column::of(field)
         };
+        query.is_declared = random.chance(50);
         query.columns = [column(TEXTS[0], Some(encode(&default))), column(COUNTER, None)].into();
         expected.sort_by_key(|(id, row)| (text(row).into_text().ok(), count(row), *id));
         if random.chance(50) {
@@ -73,8 +73,7 @@ fn all_pages(device: &Device, mut query: Query) -> Vec<(String, Row)> {
         );
         match page.last {
             None => return found,
-            Some(last) if query.reverse => query.until = last,
-            Some(last) => query.from = [&last[..], &[0]].concat(),
+            Some(last) => query.continue_after(last),
         }
     }
 }

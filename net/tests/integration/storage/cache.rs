@@ -232,18 +232,19 @@ async fn a_write_keeps_the_values_that_are_evicted_while_it_waits() {
 }
 
 /// A browser polls a new future in the task that made it. So without a yield before it, the second
-/// step of an index would block the page together with the first.
+/// step of a scan would block the page together with the first.
 #[tokio::test]
-async fn a_query_yields_between_the_first_two_steps_of_its_index() {
+async fn a_query_yields_between_the_first_two_steps_of_its_scan() {
+    let store = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     // The fewest rows that need a second step need no third one.
-    for count in 1..100 {
-        let store = TestStore::new(MemoryStorage::default()).await.expect("it opens");
-        for n in 0..count {
-            let batch = set_text(&n.to_string(), 1);
-            store.handle.write(batch).await.expect("it is stored");
-        }
+    for count in (1..100).map(|thousands| 1_000 * thousands) {
+        let empty = |n: usize| Operation::Row(row(&n.to_string()), RowAction::Upsert(Vec::new()));
+        let batch = WriteBatch::atomic((count - 1_000..count).map(empty));
+        store.handle.write(batch).await.expect("it is stored");
         let query = Query {
             selection: Selection::Count,
+            // Another query has no tallies yet.
+            limit: count,
             ..Query::all("rows")
         };
         if let Read::Later(mut page) = store.handle.query(query) {
@@ -253,5 +254,5 @@ async fn a_query_yields_between_the_first_two_steps_of_its_index() {
             return;
         }
     }
-    panic!("no index has needed a second step");
+    panic!("no scan has needed a second step");
 }

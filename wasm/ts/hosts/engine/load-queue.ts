@@ -16,9 +16,9 @@ export class LoadQueue {
   /** Executes a request now if that is possible, answers it from the preview, or queues it. */
   call(request: Request, preview: Preview | undefined, execute: () => Promise<unknown>): Promise<unknown> {
     if (this.#mayOvertake(request)) {
-      if (ruleOf(request).needsNoLoad?.(request)) return execute();
       const page = (request.call === 'scan' || request.call === 'query') && preview?.find(request);
       if (page) return Promise.resolve(page);
+      if (ruleOf(request).needsNoLoad?.(request)) return execute();
     }
     if (mayWrite(request)) this.#writes.add(scopeOf(request));
     return new Promise((resolve) => this.#calls.push(() => resolve(execute())));

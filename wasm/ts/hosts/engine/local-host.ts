@@ -39,7 +39,7 @@ import { LoadQueue } from './load-queue.js';
 import { connect, freeSuperseded, hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
 import { Preview } from './preview.js';
-import { mustBeDurable, type ReadRequest, read } from './read.js';
+import { mustBeDurable, type ReadRequest, read, readFromDisk } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
 import { StatusReporter } from './status-reporter.js';
 import type { StoredSettings } from './stored-settings.js';
@@ -430,24 +430,14 @@ export class LocalHost implements StoreHost {
     return this.#gate.pass(() => result);
   }
 
-  /** Returns `undefined` unless the request reads single keys. */
-  #readWhileLoading(store: WasmStore, request: ReadRequest): Promise<unknown> | undefined {
-    if (request.call === 'get') return this.#getWhileLoading(store, request.keys);
-    if (request.call === 'has') return this.#getWhileLoading(store, [request.key]).then(([one]) => one !== undefined);
-    return undefined;
-  }
-
-  /** Reads keys while the store is still loading. */
-  async #getWhileLoading(store: WasmStore, keys: readonly string[]): Promise<Calls['get']['reply']> {
-    try {
-      return await Promise.all(keys.map((key) => store.getWhileLoading(key)));
-    } catch {
-      // The store may have been loaded and written to in the meantime, so read again after loading.
-      // If the stored data is damaged, loading fails, and so does this.
-      if (this.#phase.is === 'loading') await this.#phase.queue.drained();
-      if (this.endedBy) throw this.#failure;
-      return this.#whenDurable(store.getMany(keys));
-    }
+  /** Reads the disk while the store is still loading, or else waits for the load. */
+  async #readWhileLoading(store: WasmStore, request: ReadRequest): Promise<unknown> {
+    // If the stored data is damaged, loading fails, and so does this.
+    const result = await readFromDisk(store, request).catch(() => undefined);
+    if (result !== undefined) return result;
+    if (this.#phase.is === 'loading') await this.#phase.queue.drained();
+    if (this.endedBy) throw this.#failure;
+    return this.#whenDurable(read(store, request));
   }
 
   /** Runs a function when the store is loaded, before all calls that wait for that. */

@@ -54,7 +54,8 @@ export class Preview {
 
   /** Notes a request. Returns its stored answer, if it has a current one. */
   find(request: PageRequest): AnyPage | undefined {
-    if (!request.isFirstPage) return undefined;
+    // A patch cannot tell which rows an offset skips.
+    if (!request.isFirstPage || (request.call === 'query' && request.offset)) return undefined;
     const key = keyOf(request);
     if (key.length > REQUEST_CHARS_MAX) return undefined;
     // A request that had to wait for the load comes a second time.

@@ -1,8 +1,9 @@
-/** Executes the calls of the kind `read` in a loaded store. */
+/** Executes the calls of the kind `read`. */
 
 import { andThen } from '../../basics/platform/and-then.js';
 import type { WasmStore } from '../../gossipstore.js';
 import type { CallOfKind, RequestOf } from '../requests/host.js';
+import { queryRows, queryWhileLoading } from './row-page.js';
 
 export type ReadRequest = RequestOf<CallOfKind<'read'>>;
 
@@ -20,7 +21,7 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
     case 'scan':
       return store.scan(request);
     case 'query':
-      return store.query(request);
+      return queryRows(store, request);
     case 'unsent':
       return store.unsentRows(request.collection);
     case 'document':
@@ -43,6 +44,13 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
       // The compiler reports a missing case here.
       return request satisfies never;
   }
+}
+
+/** Returns the reply of a store that is not loaded, or `undefined` if it needs to be. */
+export async function readFromDisk(store: WasmStore, request: ReadRequest): Promise<unknown> {
+  if (request.call === 'get') return Promise.all(request.keys.map((key) => store.getWhileLoading(key)));
+  if (request.call === 'has') return (await store.getWhileLoading(request.key)) !== undefined;
+  return request.call === 'query' ? queryWhileLoading(store, request) : undefined;
 }
 
 /** Returns whether the reply waits until the state that it shows is durable. */

@@ -6,10 +6,11 @@
  * engine deletes them when they miss a change (`core/src/disk/preview.rs`).
  */
 import { decodeValue, encodeValue } from '../../data/codec/codec.js';
-import type { EncodedRow, Page, RowPage, WasmStore } from '../../gossipstore.js';
-import type { Request } from '../requests/host.js';
+import type { EncodedRow, Page, WasmStore } from '../../gossipstore.js';
+import type { Request, RowPage } from '../requests/host.js';
 import { collectionPrefix, covers } from '../requests/prefixes.js';
 import { rowRequest } from '../requests/row-request.js';
+import { queryRows } from './row-page.js';
 
 export type PageRequest = Extract<Request, { call: 'scan' | 'query' }>;
 export type AnyPage = Page | RowPage;
@@ -32,11 +33,15 @@ interface Base {
 }
 
 interface Patch {
-  readonly id: number;
+  /**
+   * The id of its base. Releases that ask the engine in another way call it `id`, so neither takes
+   * the pages of the other.
+   */
+  readonly base: number;
   /** The pages without rows that were read again. */
   readonly pages: Pages;
-  /** The changed rows by their keys. Only earlier versions have listed deleted ones. */
-  readonly rows: Map<string, EncodedRow | undefined>;
+  /** The changed rows by their keys. */
+  readonly rows: Map<string, EncodedRow>;
   /** Whether the base has lost rows or pages since it was read. */
   hasRemovals?: boolean;
 }
@@ -50,7 +55,7 @@ export class StoredPages {
 
   private constructor(base: Base, patch?: Patch) {
     this.#base = base;
-    this.#patch = patch ?? { id: base.id, pages: new Map(), rows: new Map() };
+    this.#patch = patch ?? { base: base.id, pages: new Map(), rows: new Map() };
     this.#isBaseSaved = patch !== undefined;
   }
 
@@ -67,12 +72,7 @@ export class StoredPages {
 
   static decode(records: readonly Uint8Array[]): StoredPages | undefined {
     const [base, patch] = records.map((bytes) => decodeValue(bytes)) as [Base, Patch];
-    if (base.id !== patch.id) return undefined;
-    const pages = new StoredPages(base, patch);
-    // Earlier versions have left the old data in the base.
-    for (const key of patch.pages.keys()) pages.#replaceInBase(key, undefined);
-    for (const [key, row] of patch.rows) if (row || patch.rows.delete(key)) pages.#removeFromBase(key);
-    return pages;
+    return base.id === patch.base ? new StoredPages(base, patch) : undefined;
   }
 
   get isPatched(): boolean {
@@ -90,7 +90,7 @@ export class StoredPages {
     if (!page || !('rows' in page) || !selectsRows(request)) return page;
     const { rows } = this.#patch;
     const prefix = prefixOf(request);
-    const changed = [...rows].flatMap(([key, row]) => (row && key.startsWith(prefix) ? [row] : []));
+    const changed = [...rows].flatMap(([key, row]) => (key.startsWith(prefix) ? [row] : []));
     return { ...page, rows: [...page.rows, ...changed] };
   }
 
@@ -99,7 +99,7 @@ export class StoredPages {
     const { rows, pages } = this.#patch;
     for (const key of new Set(keys.filter((key) => key.startsWith('\0')).map((key) => key.split('\0', 3).join('\0')))) {
       const [, collection = '', id = ''] = key.split('\0');
-      const page = ifReady(store.query(rowRequest(collection, id)));
+      const page = ifReady(queryRows(store, rowRequest(collection, id)));
       if (!page || !isStorable(page)) return false;
       if (page.rows[0]) rows.set(key, page.rows[0]);
       else rows.delete(key);
@@ -164,7 +164,7 @@ export function keyOf(request: PageRequest): string {
 }
 
 export function readPage(store: WasmStore, request: PageRequest): AnyPage | Promise<AnyPage> {
-  return request.call === 'scan' ? store.scan(request) : store.query(request);
+  return request.call === 'scan' ? store.scan(request) : queryRows(store, request);
 }
 
 function ifReady<T>(result: T | Promise<T>): T | undefined {

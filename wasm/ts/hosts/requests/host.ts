@@ -16,6 +16,7 @@ import type {
   Changes,
   DotRange,
   EncodedDocument,
+  EncodedRow,
   EncodedSiblings,
   EngineEvent,
   Exported,
@@ -26,7 +27,6 @@ import type {
   Page,
   PresenceEntry,
   RestoreOutcome,
-  RowPage,
   RowQueryRequest,
   ScanRequest,
   Status,
@@ -44,9 +44,25 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 45;
+export const TABS_VERSION = 46;
 
 import type { Place } from '../directory/place.js';
+
+/** The first rows of a query, all read at one moment. */
+export interface RowPage {
+  rows: EncodedRow[];
+  /** The position of the last row that the offset has skipped. */
+  skipped?: string;
+  /** The last position that the page covers, unless it reaches the end of the range. */
+  last?: string | undefined;
+  count: number;
+  /** Each encoded value, with its number of rows. */
+  groups?: [value: Uint8Array, count: number][];
+  /** An encoded array: for each row its id and its values. Those that are no texts are encoded. */
+  values?: Uint8Array;
+  /** The revision of the store that the page shows. See `Changes`. */
+  revision: number;
+}
 
 /**
  * The dots of the siblings that a caller has read, as opaque bytes to pass back when writing. It
@@ -298,11 +314,12 @@ const CALLS = {
   siblings: { kind: 'read', scope: ofKey, holdsWrites: always },
   catchUp: { kind: 'read', scope: ofPrefix },
   scan: { kind: 'read', scope: ofPrefix, holdsWrites: isNoView },
-  // An index can take seconds to build, so only the scheduler holds writes back for it.
+  // A scan can take many steps, so only the scheduler holds writes back for it.
   query: {
     kind: 'read',
     scope: ofQuery,
-    holdsWrites: (query) => isNoView(query) && query.columns.length === 0 && query.select !== 'count',
+    holdsWrites: (query) => isNoView(query) && query.columns.length === 0 && !/count|groups/.test(query.select),
+    needsNoLoad: (query) => !query.isDeclared,
   },
   unsent: { kind: 'read', scope: ofCollection },
   // An open document is like a view.

@@ -16,10 +16,12 @@ export const ofCollection = ({ collection }: { collection: string }): Scope => (
   prefixes: [collectionPrefix(collection)],
 });
 
-export function ofQuery({ collection, columns, from, until }: RowQueryRequest): Scope {
+export function ofQuery({ collection, filter, columns, from, until }: RowQueryRequest): Scope {
+  const listed = filter && 'field' in filter && filter.field[0][0] === 'id' ? filter.field[1].ranges : undefined;
+  const ranges = listed ?? (columns.length === 0 ? [[from, until] as const] : undefined);
   // A position is the id itself if that is ASCII.
-  const isOneRow = columns.length === 0 && until === `${from}\0` && /^[ -~]+$/.test(from);
-  return isOneRow ? [rowKey(collection, from)] : ofCollection({ collection });
+  const areIds = ranges?.every(([first, after]) => after === `${first}\0` && /^[ -~]+$/.test(first));
+  return ranges && areIds ? ranges.map(([id]) => rowKey(collection, id)) : ofCollection({ collection });
 }
 
 export function ofWrite({ operations, expectedKeys = [], expectedRows = [] }: WriteRequest): Scope {

@@ -13,6 +13,7 @@ mod draft;
 mod field_change;
 mod field_write;
 mod form_write;
+mod item_run;
 mod key_undo;
 mod key_write;
 mod needed_values;

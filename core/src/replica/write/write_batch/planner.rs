@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use super::{
     CommandError, Expected, Kept, Operation, WriteBatch, copies,
     draft::{Draft, Writer},
-    key_undo, key_write,
+    item_run, key_undo, key_write,
     plan::Plan,
     pruning, rewrite, row_write, undo,
     undo_record::{self, Record, Recorder},
@@ -30,6 +30,8 @@ pub(in crate::replica) struct Planner {
     batch: WriteBatch,
     /// How many operations are applied to the drafts.
     applied: usize,
+    /// The operations before this one are not joined.
+    singly_until: usize,
     drafts: Drafts,
     plan: Plan,
     undo_record: Recorder,
@@ -86,6 +88,7 @@ impl Planner {
             },
             plan: Plan::new(count, hlc),
             applied: 0,
+            singly_until: 0,
             undo_record: Recorder::default(),
             batch,
         })
@@ -104,6 +107,18 @@ impl Planner {
         };
         while budget.spend(1) {
             if let Some(operation) = self.batch.operations.get(self.applied) {
+                let rest = &self.batch.operations[self.applied..];
+                if let Some((joined, count)) = (self.applied >= self.singly_until)
+                    .then(|| item_run::join(rest))
+                    .flatten()
+                {
+                    // After a failure, each operation gets its own outcome.
+                    match self.drafts.apply(&joined, writer) {
+                        Ok(()) => self.applied += count,
+                        Err(_) => self.singly_until = self.applied + count,
+                    }
+                    continue;
+                }
                 match self.drafts.apply(operation, writer) {
                     // An undo covers several drafts, and may fail after it has changed some of
                     // them. So it cannot be skipped like other operations: the whole batch fails.

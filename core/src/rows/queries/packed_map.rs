@@ -8,7 +8,7 @@
 //! entry = varint shared bytes, varint length and rest of the key, varint length and value
 //! ```
 
-use alloc::vec::Vec;
+use alloc::vec::{self, Vec};
 use core::ops::Range;
 
 use crate::wire::bytes::{Reader, Writer as _};
@@ -24,6 +24,25 @@ pub(super) type Pair = (Vec<u8>, Vec<u8>);
 pub(super) struct PackedMap {
     /// In the order of their keys. None is empty.
     blocks: Vec<Block>,
+}
+
+/// Makes a map of keys that arrive in ascending order.
+#[derive(Debug, Default)]
+pub(super) struct Appender {
+    map: PackedMap,
+    last_key: Vec<u8>,
+    /// The last block, which is not in the map yet.
+    open: Block,
+}
+
+/// Reads the entries of a map in order, and frees each block after its last one.
+#[derive(Debug)]
+pub(super) struct Drain {
+    blocks: vec::IntoIter<Block>,
+    bytes: Vec<u8>,
+    /// The bytes of the present value. The next entry follows it.
+    value: Range<usize>,
+    pub(super) key: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
@@ -71,11 +90,27 @@ impl PackedMap {
         former
     }
 
-    /// Returns the number of keys that are less than this one.
-    pub(super) fn rank(&self, key: &[u8]) -> usize {
-        let (before, rest) = self.blocks.split_at(self.block_of(key));
-        let within = rest.first().map_or(0, |block| block.seek(key).0.index);
-        before.iter().map(|block| block.len).sum::<usize>() + within
+    /// Returns the number of keys from `from` up to, but without, the greater key `until`.
+    pub(super) fn count(&self, from: &[u8], until: &[u8]) -> usize {
+        let [first, last] = [from, until].map(|key| self.block_of(key));
+        let within = |at: usize, key| self.blocks.get(at).map_or(0, |block| block.seek(key).0.index);
+        let between = self.blocks.get(first..last).unwrap_or_default().iter();
+        between.map(|block| block.len).sum::<usize>() + within(last, until) - within(first, from)
+    }
+
+    /// Returns the key that follows `skipped` others, from the key `from` on.
+    pub(super) fn nth_key(&self, from: &[u8], skipped: usize) -> Option<Vec<u8>> {
+        let blocks = &self.blocks[self.block_of(from)..];
+        let mut left = skipped + blocks.first()?.seek(from).0.index;
+        for block in blocks {
+            if left < block.len {
+                let mut cursor = Cursor::new(&block.bytes, 0, 0, &[]);
+                (0..left).for_each(|_| cursor.advance());
+                return Some(cursor.key);
+            }
+            left -= block.len;
+        }
+        None
     }
 
     /// Iterates over the entries from the key `from` up to, but without, the key `until`.
@@ -96,6 +131,67 @@ impl PackedMap {
     fn block_of(&self, key: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.first_key() <= key);
         after.saturating_sub(1)
+    }
+}
+
+impl Appender {
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
+        // Blocks get room to grow, so that the first changes split none.
+        if self.open.bytes.len() > BLOCK_BYTES_MAX * 3 / 4 {
+            self.close_block();
+        }
+        write_entry(common_prefix(&self.last_key, key), key, value, &mut self.open.bytes);
+        self.open.len += 1;
+        self.last_key.clear();
+        self.last_key.extend_from_slice(key);
+    }
+
+    pub(super) fn finish(mut self) -> PackedMap {
+        if self.open.len > 0 {
+            self.close_block();
+        }
+        self.map
+    }
+
+    fn close_block(&mut self) {
+        self.map.blocks.push(Block {
+            bytes: self.open.bytes.clone(),
+            len: core::mem::take(&mut self.open.len),
+        });
+        self.open.bytes.clear();
+        self.last_key.clear();
+    }
+}
+
+impl Drain {
+    /// Begins before the first entry.
+    pub(super) fn new(map: PackedMap) -> Self {
+        Self {
+            blocks: map.blocks.into_iter(),
+            bytes: Vec::new(),
+            value: 0..0,
+            key: Vec::new(),
+        }
+    }
+
+    /// Moves to the next entry. Returns `false` if there is none.
+    pub(super) fn advance(&mut self) -> bool {
+        if self.value.end == self.bytes.len() {
+            let Some(block) = self.blocks.next() else { return false };
+            self.bytes = block.bytes;
+            self.value = 0..0;
+        }
+        let mut unread = &self.bytes[self.value.end..];
+        let entry = Entry::read(&mut unread);
+        self.key.truncate(entry.shared);
+        self.key.put(entry.suffix);
+        let end = self.bytes.len() - unread.len();
+        self.value = end - entry.value.len()..end;
+        true
+    }
+
+    pub(super) fn value(&self) -> &[u8] {
+        &self.bytes[self.value.clone()]
     }
 }
 
@@ -285,10 +381,19 @@ mod tests {
             if step % 20 == 0 {
                 let until = random_key(&mut random);
                 let expected = model.clone().into_iter().filter(|(at, _)| key <= *at && *at < until);
-                assert!(map.range(&key, &until).rev().eq(expected.rev()));
-                assert_eq!(map.rank(&key), model.range(..key).count());
+                assert!(map.range(&key, &until).rev().eq(expected.clone().rev()));
+                assert!(key > until || map.count(&key, &until) == expected.count());
+                assert_eq!(
+                    map.nth_key(&key, 40).as_ref(),
+                    model.range(key..).nth(40).map(|(key, _)| key)
+                );
             }
         }
+        let (mut drain, mut copy) = (Drain::new(map), Appender::default());
+        while drain.advance() {
+            copy.push(&drain.key, drain.value());
+        }
+        assert!(copy.finish().range(&[], &[255; 901]).eq(model));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 
 use alloc::vec::Vec;
 
-use super::cbor;
+use super::KeyRange;
+use crate::rows::cbor;
 
 /// How many bytes of a value count for its order. It bounds the memory of an index.
 const SIGNIFICANT_BYTES_MAX: usize = 1024;
@@ -28,6 +29,16 @@ const TAG_WTF8: u64 = 273;
 /// one, so several can be joined.
 pub fn write_sort_key(value: Option<&[u8]>, out: &mut Vec<u8>) {
     let value = value.unwrap_or(cbor::UNDEFINED);
+    // The most frequent values, without a look at their heads.
+    match *value {
+        [0x60..0x78, ..] => write_escaped(TEXT, &value[1..], out),
+        [small @ 0..24] => write_number(NUMBER, small.into(), out),
+        [0xfb, a, b, c, d, e, f, g, h] => write_number(NUMBER, f64::from_be_bytes([a, b, c, d, e, f, g, h]), out),
+        _ => write_other(value, out),
+    }
+}
+
+fn write_other(value: &[u8], out: &mut Vec<u8>) {
     if let Some(number) = cbor::number(value) {
         return write_number(NUMBER, number, out);
     }
@@ -46,6 +57,20 @@ pub fn write_sort_key(value: Option<&[u8]>, out: &mut Vec<u8>) {
     }
 }
 
+/// Returns the range of the sort keys that can be compared with one, if its type has an order. NaN
+/// and invalid dates are in no range.
+pub fn range_of_type(key: &[u8]) -> Option<KeyRange> {
+    let before_nan = |rank| [[rank].as_slice(), &[u8::MAX; 8]].concat();
+    let (first, until) = match *key.first()? {
+        FALSE | TRUE => (FALSE, [NUMBER].into()),
+        rank @ (NUMBER | DATE) => (rank, before_nan(rank)),
+        NEGATIVE_BIGINT | BIGINT => (NEGATIVE_BIGINT, [DATE].into()),
+        TEXT => (TEXT, [OTHER].into()),
+        _ => return None,
+    };
+    (*key < until[..]).then(|| ([first].into(), until))
+}
+
 /// Writes a float so that its bytes sort like the number. -0 equals 0, and NaN comes last.
 fn write_number(rank: u8, number: f64, out: &mut Vec<u8>) {
     let bits = match number {
@@ -53,8 +78,9 @@ fn write_number(rank: u8, number: f64, out: &mut Vec<u8>) {
         number if number < 0.0 => !number.to_bits(),
         number => number.to_bits() | 1 << 63,
     };
-    out.push(rank);
-    out.extend(bits.to_be_bytes());
+    let mut key = [rank; 9];
+    key[1..].copy_from_slice(&bits.to_be_bytes());
+    out.extend_from_slice(&key);
 }
 
 /// Writes length and digits. `mask` inverts both for a negative number.
@@ -70,10 +96,14 @@ fn write_escaped(rank: u8, bytes: &[u8], out: &mut Vec<u8>) {
     // A value that is truncated gets another byte, so that it does not equal its beginning.
     let mark = (bytes.len() > SIGNIFICANT_BYTES_MAX).then_some(&0);
     out.push(rank);
-    for byte in bytes.iter().take(SIGNIFICANT_BYTES_MAX).chain(mark) {
-        match byte {
-            0 | 1 => out.extend([1, byte + 1]),
-            _ => out.push(*byte),
+    if mark.is_none() && bytes.iter().all(|byte| *byte > 1) {
+        out.extend_from_slice(bytes);
+    } else {
+        for byte in bytes.iter().take(SIGNIFICANT_BYTES_MAX).chain(mark) {
+            match byte {
+                0 | 1 => out.extend([1, byte + 1]),
+                _ => out.push(*byte),
+            }
         }
     }
     out.push(0);

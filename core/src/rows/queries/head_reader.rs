@@ -1,0 +1,111 @@
+//! Finds the wanted fields in the maps of many heads, which mostly have the same names.
+
+use alloc::vec::Vec;
+
+use super::projection::Projected;
+use crate::rows::{cbor, is_name};
+
+/// The most names that are kept beyond the number that a head has, and in all. A head may have to
+/// pass each of them.
+const SPARE_NAMES_MAX: usize = 64;
+const NAMES_MAX: usize = 1_024;
+
+/// The names of earlier heads. They are valid and sorted, so a head that has some of them in this
+/// order needs no further check.
+#[derive(Default)]
+pub(super) struct HeadReader<'a> {
+    names: Vec<Name<'a>>,
+}
+
+struct Name<'a> {
+    encoded: &'a [u8],
+    /// Its first 16 bytes, and the masks of those that it has.
+    words: [u64; 2],
+    masks: [u64; 2],
+    /// Its index among the wanted fields.
+    wanted: Option<usize>,
+}
+
+impl<'a> HeadReader<'a> {
+    /// Puts the wanted values into `values`. Returns `None` if the map is malformed, or if one of
+    /// them is pruned. `index_of` returns the place of a wanted field.
+    pub(super) fn read(
+        &mut self,
+        map: &'a [u8],
+        values: &mut [Projected<'a>],
+        index_of: &dyn Fn(&[u8]) -> Option<usize>,
+    ) -> Option<()> {
+        let (cbor::MAP, count, mut rest) = cbor::head(map)? else {
+            return None;
+        };
+        let mut next = 0;
+        let count = usize::try_from(count).ok()?;
+        if self.names.len() > count.saturating_add(SPARE_NAMES_MAX) {
+            self.names.clear();
+        }
+        for _ in 0..count {
+            let mut at = next;
+            let name = loop {
+                match self.names.get(at) {
+                    Some(name) if name.begins(rest) => break name,
+                    Some(_) => at += 1,
+                    None => at = self.learn(next, rest, index_of)?,
+                }
+            };
+            next = at + 1;
+            let value;
+            (value, rest) = cbor::split_item(rest.get(name.encoded.len()..)?)?;
+            if let Some(wanted) = name.wanted.filter(|_| !matches!(value, cbor::UNDEFINED)) {
+                values[wanted] = Some(value).filter(|value| !is_special(value))?.into();
+            }
+        }
+        rest.is_empty().then_some(())
+    }
+
+    /// Checks the name at the start of some bytes, which must follow the first `passed` known ones.
+    /// Adds it, and returns its index.
+    #[cold]
+    #[inline(never)]
+    fn learn(&mut self, passed: usize, bytes: &'a [u8], index_of: &dyn Fn(&[u8]) -> Option<usize>) -> Option<usize> {
+        let (encoded, _) = cbor::split_item(bytes)?;
+        let name = cbor::text(encoded).filter(|name| is_name(name))?;
+        if self.names.len() >= NAMES_MAX {
+            // The names of this head so far have ascended, and only the last one matters.
+            self.names.truncate(passed);
+            self.names.drain(..passed.saturating_sub(1));
+            return self.learn(passed.min(1), bytes, index_of);
+        }
+        let at = self.names.partition_point(|known| known.encoded < encoded);
+        (at >= passed).then_some(())?;
+        let length = encoded.len().min(16);
+        let mut start = [0; 16];
+        start[..length].copy_from_slice(&encoded[..length]);
+        let split = |both: u128| [both as u64, (both >> 64) as u64];
+        let name = Name {
+            encoded,
+            words: split(u128::from_le_bytes(start)),
+            masks: split(u128::MAX >> (128 - 8 * length)),
+            wanted: index_of(name.as_bytes()),
+        };
+        self.names.insert(at, name);
+        Some(at)
+    }
+}
+
+impl Name<'_> {
+    #[inline(always)]
+    fn begins(&self, bytes: &[u8]) -> bool {
+        let Some(start) = bytes.first_chunk() else {
+            return bytes.starts_with(self.encoded);
+        };
+        let start = u128::from_le_bytes(*start);
+        start as u64 & self.masks[0] == self.words[0]
+            && (start >> 64) as u64 & self.masks[1] == self.words[1]
+            && (self.encoded.len() <= 16 || bytes.starts_with(self.encoded))
+    }
+}
+
+/// Returns whether a value has one of the tags from 128 to 135, as markers and pruned values do.
+pub(super) fn is_special(value: &[u8]) -> bool {
+    matches!(value, [0xd8, 128..=135, ..])
+}

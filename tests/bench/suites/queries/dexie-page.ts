@@ -1,0 +1,6 @@
+import { open } from './dexie.ts';
+import { start } from './page.ts';
+
+export * from './page.ts';
+
+start(open);
