@@ -2,7 +2,8 @@
 import { classOf, isPlainObject } from '../basics/built-in.js';
 import { GossipStoreError } from '../basics/errors.js';
 import { decodeValue, encodeValue } from '../data/codec/codec.js';
-import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, FILES_ANYWHERE, UNDEFINED } from '../data/codec/format.js';
+import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, UNDEFINED } from '../data/codec/format.js';
+import { sortKeys } from '../data/codec/key-order.js';
 import { attach, attachedTo } from '../data/values/attachments.js';
 import { compareBytes } from '../queries/sort-key.js';
 import type { FieldOperator, OperatorKind } from '../rows/operators.js';
@@ -79,10 +80,15 @@ export function applyEdit(value: unknown, { name, kind, bytes }: Edit): unknown 
     if (value !== undefined && !isPlainObject(value)) throw wrongType(name, 'a plain object');
     const changed = Object.entries(argument as object);
     if (value === undefined && changed.every(([, property]) => property === undefined)) return undefined;
-    const properties = new Map([...Object.entries(value ?? {}), ...changed]);
-    for (const [key, property] of changed) if (property === undefined) properties.delete(key);
-    // Encoded and decoded, for the order of the properties that they will be stored in.
-    return decodeValue(encodeValue(Object.fromEntries(properties), FILES_ANYWHERE));
+    const [before, given] = [(value ?? {}) as Fields, new Map(changed)];
+    const added = [...given.keys()].filter((key) => !Object.hasOwn(before, key));
+    const properties: [string, unknown][] = [];
+    // In the order that they will be stored in.
+    for (const key of sortKeys([...Object.keys(before), ...added])) {
+      if (!given.has(key)) properties.push([key, before[key]]);
+      else if (given.get(key) !== undefined) properties.push([key, given.get(key)]);
+    }
+    return Object.fromEntries(properties);
   }
   if (value !== undefined && classOf(value) !== 'Set') throw wrongType(name, 'a Set');
   const [only, ...others] = argument as unknown[];

@@ -131,11 +131,11 @@ export class RowViews {
   /** Returns a projection for which `view.current` counts as a read of conflicts, like `find`. */
   #asRead<T>(projection: Projection<T, unknown>): Projection<T, unknown> {
     const all: typeof projection.all = (entries) => {
+      const hasUpgrades = this.#format.definition.upgrades.size > 0;
       for (const { slot } of entries) {
         const cell = slot.shown as RowCell | undefined;
         // Own writes may hide values that the version of the row includes.
-        if (cell && (cell.conflicts !== NO_FIELDS || this.#format.definition.upgrades.size > 0) && !cell.fieldVersions)
-          this.#onRead(cell);
+        if (cell && (cell.conflicts !== NO_FIELDS || hasUpgrades) && !cell.fieldVersions) this.#onRead(cell);
       }
       return projection.all(entries);
     };

@@ -46,6 +46,7 @@ export class Table<C extends Cell> {
   readonly #ranges = new Routes<C, Window<C>>();
   readonly #singles = new Map<string, Set<Window<C>>>();
   readonly #loads = new Map<Window<C>, Load<C>>();
+  #lastLoad: Load<C> | undefined;
   /** The windows whose loads have all their pages. */
   readonly #read = new Set<Window<C>>();
   readonly #counting = new Set<Window<C>>();
@@ -221,7 +222,10 @@ export class Table<C extends Cell> {
   /** Returns whether windows that have missed changes cannot be shown at this revision yet. */
   isReloading(revision: number): boolean {
     if (!this.#isStale) return false;
-    return [...this.#loads.values()].some((load) => load.kind === 'reload' && !isReady(load, revision));
+    const isAwaited = (load: Load<C>) => load.kind === 'reload' && !isReady(load, revision);
+    // Loads end in their order, and each of them asks.
+    if (this.#lastLoad?.isCancelled === false && isAwaited(this.#lastLoad)) return true;
+    return [...this.#loads.values()].some(isAwaited);
   }
 
   /**
@@ -242,9 +246,15 @@ export class Table<C extends Cell> {
     if (this.#isStale) for (const id of this.#slots.keys()) this.#store(id, undefined);
     for (const [id, cell] of this.#incoming) this.#store(id, cell);
     this.#incoming.clear();
+    let patched: Map<Window<C>, Set<Slot<C>>> | undefined;
     for (const window of this.#isStale ? this.#loads.keys() : this.#read) {
       const load = this.#loads.get(window) as Load<C>;
-      if (isReady(load, revision)) this.#install(window, load);
+      if (!isReady(load, revision)) continue;
+      const { id, route } = window.selection;
+      if (route) patched ??= this.#routed(this.#patched);
+      const single = id === undefined ? undefined : [this.#slots.get(id) ?? []].flat();
+      const own = single?.filter((slot) => this.#patched.has(slot)) ?? (route ? patched?.get(window) : this.#patched);
+      this.#install(window, load, own ?? NO_PATCHES);
     }
     this.#isStale = false;
     for (const window of this.#concerned) this.#dirtyWindows.add(window);
@@ -327,14 +337,14 @@ export class Table<C extends Cell> {
     });
   }
 
-  #install(window: Window<C>, load: Load<C>): void {
+  /** @param patched the slots with own writes that may belong into the window */
+  #install(window: Window<C>, load: Load<C>, patched: Iterable<Slot<C>>): void {
     this.#loads.delete(window);
     this.#read.delete(window);
+    if (load === this.#lastLoad) this.#lastLoad = undefined;
     this.#dirtyWindows.add(window);
     // The window was trimmed meanwhile, so the page does not follow its end.
     if (load.kind === 'refill' && load.after !== window.end) return;
-    const { id: only } = window.selection;
-    const patched = [...this.#patched].filter(({ id }) => only === undefined || id === only);
     const slots = new Set([...patched, ...(load.kind === 'refill' ? NO_PATCHES : window.slots)]);
     for (const [id, cell] of load.cells()) {
       const slot = cell ? this.#slotOf(id) : this.#slots.get(id);
@@ -372,6 +382,7 @@ export class Table<C extends Cell> {
     this.#cancelLoad(window);
     const load = new Load<C>(kind, kind === 'refill' ? window.end : undefined);
     this.#loads.set(window, load);
+    this.#lastLoad = load;
     const { selection } = window;
     window.failure = undefined;
     const count = window.limit + SPARE_ITEMS - (kind === 'refill' ? window.size : 0);

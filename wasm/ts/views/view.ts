@@ -200,7 +200,9 @@ export class LiveView<T, Item> implements ListView<T, Item> {
     const changed: Placed[] = [];
     const left = new Set<string>();
     let i = 0;
-    for (const entry of after) {
+    // A list that has grown at its end is not compared item by item.
+    while (i < before.length && before[i] === after[i]) i += 1;
+    for (const entry of after.slice(i)) {
       for (let old = before[i]; old && old.item !== entry.item; old = before[++i]) {
         if (this.#window.selection.compare(old.position, entry.position) > 0) break;
         left.add(old.slot.id);

@@ -49,7 +49,7 @@ function areEqual(a: readonly string[], b: readonly string[]): boolean {
 }
 
 /** Sorts keys in place by their encodings. */
-function sortKeys(keys: string[]): string[] {
+export function sortKeys(keys: string[]): string[] {
   for (const key of keys) if (!isAscii(key)) return sortByBytes(keys);
   if (keys.length > SMALL_OBJECT_KEYS) return keys.sort((a, b) => (isBefore(a, b) ? -1 : 1));
   for (let i = 1; i < keys.length; i++) {
