@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Failure, kilobytes, run } from '../../scripts/console.mjs';
 import { npmBin } from '../../scripts/paths.mjs';
+import { withRoundedFrames } from './frame-sizes.ts';
 import { withNumberedImports } from './import-names.ts';
 import { withAlignedLocals } from './local-numbers.ts';
 import { orderBySimilarity } from './similarity.mjs';
@@ -49,7 +50,7 @@ const FUNCTION_BYTES_MAX = 40_000;
 export async function shrink({ wasm, bindings, symbols }) {
   const optimise = (label, passes) => run(label, npmBin('wasm-opt'), [...FEATURES, wasm, ...passes, '-o', wasm]);
   await optimise('smaller wasm', [...PASSES, '--debuginfo']);
-  const named = readFileSync(wasm);
+  const named = withRoundedFrames(readFileSync(wasm));
 
   // Brotli needs fewer bits to refer to nearby bytes. wasm-opt sorts functions only by name, so
   // each is named after its new index.

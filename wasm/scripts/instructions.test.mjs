@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import binaryen from 'binaryen';
+import { withRoundedFrames } from './frame-sizes.ts';
 import { withAlignedLocals } from './local-numbers.ts';
 import { functionsOf } from './wasm-file.mjs';
 
@@ -40,4 +41,23 @@ test('a function computes the same, also with immediates that look like locals',
 
 test('refuses an instruction that it does not know', () => {
   assert.throws(() => withAlignedLocals(assemble('(func $f (return_call $f))')), /unknown instruction/);
+});
+
+test('a frame grows, and the stack is the same after each way out', () => {
+  const leave = (size) => `(global.set $top (i32.add (local.get $frame) (i32.const ${size})))`;
+  const withFrame = (name, enter, early, late) => `
+    (func (export "${name}") (param i32) (result i32) (local $frame i32)
+      (global.set $top (local.tee $frame (${enter})))
+      (if (local.get 0) (then ${early} (return (local.get $frame)))) ${late} (local.get $frame))`;
+  const wasm = assemble(`
+    ${withFrame('small', 'i32.sub (global.get $top) (i32.const 16)', leave(16), leave(16))}
+    ${withFrame('negated', 'i32.add (global.get $top) (i32.const -64)', leave(64), '(global.set $top (i32.sub (local.get $frame) (i32.const -64)))')}
+    ${withFrame('unusual', 'i32.sub (global.get $top) (i32.const 32)', leave(32), '(global.set $top (i32.const 64))')}
+    (func (export "top") (result i32) (global.get $top))`);
+  const { top, ...functions } = exportsOf(withRoundedFrames(wasm));
+  const sizes = Object.values(functions).flatMap((run) => [0, 1].map((isEarly) => [64 - run(isEarly), top()]));
+  assert.deepEqual(
+    sizes,
+    [48, 48, 496, 496, 32, 32].map((size) => [size, 64]),
+  );
 });
