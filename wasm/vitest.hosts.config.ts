@@ -12,6 +12,7 @@ const FILES = [
   'collections,concurrent-fields,fields,forms,form-inputs,arrival-model,queries,schemas',
   'call-order,document-history,history,transaction,view-atomicity,views',
   'backup,copies,documents,files',
+  'marks,row-history,search',
 ];
 const TESTS = `tests/{${FILES.join()}}.test.ts`;
 

@@ -194,7 +194,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             let options = RestoreOptions {
                 keeps_new: keep_new_keys,
                 accepts_other_store: from_other_store,
-                began: None,
+                ..RestoreOptions::default()
             };
             let Restored {
                 written,

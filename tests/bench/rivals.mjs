@@ -17,6 +17,7 @@ export const RIVALS = {
     usage: 'with a compound index and `liveQuery`, except in the queries without an index',
   },
   SQLite: { packages: ['@sqlite.org/sqlite-wasm'], usage: 'in a worker, on a pool of OPFS files' },
+  MiniSearch: { packages: ['minisearch'], usage: 'an index of the rows of GossipStore, built at each visit' },
   TinyBase: {
     packages: ['tinybase'],
     usage: 'with an index and its persister for IndexedDB; single edits are not saved',

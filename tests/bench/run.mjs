@@ -27,6 +27,7 @@ const NAMES = [
   'api',
   'rows',
   'queries',
+  'search',
   'peers',
   'text',
   'durable',

@@ -13,7 +13,16 @@ import { shrink } from './shrink.mjs';
 /** @typedef {keyof typeof ENGINES} Engine */
 
 const CRATES = ['core', 'net', 'protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
-const SCRIPTS = ['engine.mjs', 'import-names.ts', 'local-numbers.ts', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'];
+const SCRIPTS = [
+  'engine.mjs',
+  'frame-sizes.ts',
+  'instructions.ts',
+  'import-names.ts',
+  'local-numbers.ts',
+  'shrink.mjs',
+  'similarity.mjs',
+  'wasm-file.mjs',
+];
 const SOURCES = [
   ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
   ...SCRIPTS.map((name) => `wasm/scripts/${name}`),
@@ -123,7 +132,7 @@ function markWasm(file) {
 }
 
 /**
- * Makes the bindings use the timers and sockets of the package, and report traps. They get these
+ * Makes the bindings use the timers, sockets and folding of the package, and report traps. They get these
  * by a call and not by an import, because the debug engine is in another bundle. They refuse a
  * file without `mark`.
  */
@@ -132,7 +141,7 @@ function adaptBindings({ bindings, types }, mark) {
   if (after === undefined || more.length > 0) {
     throw new Failure('the generated bindings have another form', 'adjust `adaptBindings` in wasm/scripts/engine.mjs');
   }
-  const names = 'MessageChannel, setTimeout, WebSocket, guardExports';
+  const names = 'MessageChannel, setTimeout, WebSocket, guardExports, foldCharacter';
   const prelude = `let ${names};\nexport function useRuntime(runtime) { ({ ${names} } = runtime); }\n`;
   const check = `if (!WebAssembly.Module.customSections(module, '${mark}').length) throw new Error('another engine');`;
   writeFileSync(bindings, `${prelude}${before}${check}\nwasm = guardExports(instance.exports);${after}`);

@@ -5,13 +5,20 @@
 use std::fmt::Write as _;
 
 use gossipstore_core::{
+    id::MemberId,
     replica::Key,
-    rows::{Column, Condition, Conflict, FieldAuthor, Filter, Page, Query, Row, RowKey, Selection, Unreadable},
+    rows::{
+        Column, Condition, Conflict, FieldAuthor, Filter, Page, Query, Row, RowKey, Search, Selection, Unreadable,
+        Unseen,
+    },
 };
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use crate::convert::{Bytes, InputBytes};
+use crate::{
+    convert::{Bytes, InputBytes},
+    wasm_store::search::FOLD,
+};
 
 /// A selection of the rows of a collection. The position of a row is the sort keys of the columns,
 /// and then its id.
@@ -54,6 +61,10 @@ enum RowFilter {
     Any(Vec<RowFilter>),
     Not(Box<RowFilter>),
     Field(RowColumn, FieldCondition),
+    /// The words, the fields of strings, and those of documents. It must be an outermost condition.
+    Search(String, Vec<RowColumn>, Vec<String>),
+    /// The rows with an entry beyond a packed vector, other than those of a member.
+    Changed(InputBytes, Option<String>),
 }
 
 /// The tests that a value must all pass.
@@ -92,6 +103,8 @@ pub(crate) struct PackedRowPage {
     #[tsify(optional)]
     last: Option<String>,
     count: usize,
+    /// How many searched documents lack their texts. Unless it is 0, the page is void.
+    missing: usize,
     /// The revision of the store that the page shows. See `Changes`.
     revision: f64,
 }
@@ -146,7 +159,6 @@ pub(crate) struct EncodedFieldValue {
 
 impl From<RowQueryRequest> for Query {
     fn from(request: RowQueryRequest) -> Self {
-        let columns = |columns: Vec<RowColumn>| Vec::from_iter(columns.into_iter().map(Column::from));
         let mut selected = columns(request.selected.unwrap_or_default());
         Self {
             collection: request.collection.into(),
@@ -186,8 +198,22 @@ impl From<RowFilter> for Filter {
             RowFilter::Any(parts) => Self::Any(all(parts)),
             RowFilter::Not(inner) => Self::Not(Box::new(Self::from(*inner))),
             RowFilter::Field(column, condition) => Self::Field(column.into(), condition.into()),
+            RowFilter::Search(words, strings, documents) => Self::Search(Search {
+                words,
+                strings: columns(strings),
+                documents: documents.into_iter().map(Into::into).collect(),
+                fold: FOLD,
+            }),
+            RowFilter::Changed(vector, except) => Self::Changed(Unseen {
+                vector: vector.0,
+                except: except.as_deref().and_then(MemberId::parse),
+            }),
         }
     }
+}
+
+fn columns(columns: Vec<RowColumn>) -> Vec<Column> {
+    columns.into_iter().map(Column::from).collect()
 }
 
 impl From<FieldCondition> for Condition {
@@ -240,6 +266,7 @@ impl PackedRowPage {
             skipped: page.skipped.map(to_text),
             last: page.last.map(to_text),
             count: page.count,
+            missing: page.missing_texts,
             revision: revision as f64,
         }
     }

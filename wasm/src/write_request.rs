@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossipstore_core::{
     causality::counter,
     replica::{
-        CommandError, Compaction, Context, DocumentEdit, Expected, FieldChange, FieldOperation, Kept, NewRow,
+        CommandError, Compaction, Context, DocumentEdit, Expected, FieldChange, FieldOperation, History, Kept, NewRow,
         Operation, RowAction, Seen, Write, WriteBatch,
     },
     rows::{RowKey, RowVersion},
@@ -40,6 +40,24 @@ pub(crate) struct WriteRequest {
     is_undoable: bool,
     /// When the calls were made, in milliseconds since 1970.
     time: f64,
+    #[tsify(optional, type = "readonly RecordedFields[] | undefined")]
+    histories: Option<Vec<RecordedFields>>,
+}
+
+/// A collection, its fields with a history, and the time to live of an entry in milliseconds.
+#[derive(Debug, Deserialize, Tsify)]
+pub(crate) struct RecordedFields(String, Vec<String>, Option<f64>);
+
+pub(crate) fn to_histories(all: Option<Vec<RecordedFields>>) -> Vec<History> {
+    let mut histories = Vec::new();
+    for RecordedFields(collection, fields, ttl) in all.unwrap_or_default() {
+        histories.push(History {
+            collection: collection.into(),
+            fields: fields.into_iter().map(Into::into).collect(),
+            ttl: ttl.map(|ms| Duration::from_millis(ms as u64)),
+        });
+    }
+    histories
 }
 
 /// One step of a batch.
@@ -152,6 +170,7 @@ impl TryFrom<WriteRequest> for WriteBatch {
             is_atomic: request.is_atomic,
             is_undoable: request.is_undoable,
             time: Some(Timestamp(request.time as u64)),
+            histories: to_histories(request.histories),
             ..Self::default()
         };
         for operation in request.operations {

@@ -1,8 +1,14 @@
 /** A stored record that is derived from rows or values does not outlive them on the disk. */
-import type { GossipStore } from '@gossipstore/core';
+import { join } from 'node:path';
+import { type Collection, defineCollection, defineSchema, type GossipStore, typed } from '@gossipstore/core';
+import { Account } from '@gossipstore/core/account';
+import { yjs } from '@gossipstore/core/yjs';
 import { ClassicLevel } from 'classic-level';
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { meet, member, temporaryFolder } from './store.js';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Doc } from 'yjs';
+import { Relay } from './accounts.js';
+import { engineOf } from './cards.js';
+import { meet, member, open, temporaryFolder } from './store.js';
 
 const SECRET = 'code 4711';
 
@@ -112,4 +118,72 @@ it('deletes first pages with a row that has expired while the store was closed',
   onTestFinished(() => void vi.useRealTimers());
   await (await open()).set('wake', 1);
   await expect.poll(keysWithSecret, { timeout: 50_000 }).toEqual([]);
+});
+
+describe('the text of a document for searches', () => {
+  const notes = defineCollection(typed<object>(), { docs: { body: yjs }, search: ['body'] });
+  const schema = defineSchema({ collections: { notes } });
+  type Notes = Collection<typeof notes.$row>;
+
+  /** Only the folded text has the secret as it is spelled. */
+  async function searched() {
+    const [directory, keysWithSecret] = [temporaryFolder(), watchDisk()];
+    const open = () => member({ storage: { directory }, schema }, 'searched');
+    const store = await open();
+    const doc = new Doc();
+    doc.getText().insert(0, SECRET.toUpperCase());
+    await store.collection('notes').insert({ id: 'r', body: doc as never });
+    expect(await store.collection('notes').count({ search: SECRET })).toBe(1);
+    await expect.poll(keysWithSecret).toHaveLength(1);
+    await store.close();
+    return { open, keysWithSecret, directory };
+  }
+
+  const deleteText = async (rows: Notes) => {
+    const { doc, close } = await ((await rows.get('r')) as typeof notes.$row).body.open();
+    doc.getText().delete(0, 2);
+    await close();
+  };
+
+  it.each([
+    ['its row', (rows: Notes) => rows.delete('r')],
+    ['a part of it', deleteText],
+  ])('goes with %s, in a visit without a search', async (_, erase) => {
+    const { open, keysWithSecret } = await searched();
+    const store = await open();
+    await erase(store.collection('notes') as never);
+    await store.close();
+    expect(keysWithSecret()).toEqual([]);
+  });
+
+  it('is built again if its record is damaged', async () => {
+    const { open, keysWithSecret, directory } = await searched();
+    const level = new ClassicLevel<Uint8Array, Uint8Array>(join(directory, 'searched'), {
+      keyEncoding: 'view',
+      valueEncoding: 'view',
+    });
+    const key = Uint8Array.from(keysWithSecret()[0] as number[]);
+    await level.put(key, ((await level.get(key)) as Uint8Array).with(20, 0));
+    await level.close();
+    expect(await (await open()).collection('notes').count({ search: SECRET })).toBe(1);
+  });
+
+  it('is sealed in an encrypted account, and read in the next visit, like a mark', async () => {
+    const relay = await new Relay().start();
+    onTestFinished(() => relay.destroy());
+    const keysWithSecret = watchDisk();
+    const { account } = await Account.create({ ...relay.device(), encrypt: true });
+    onTestFinished(() => account.close());
+    const first = await open({ account, schema });
+    const changedSince = await first.mark();
+    const doc = new Doc();
+    doc.getText().insert(0, SECRET);
+    await first.collection('notes').insert({ body: doc as never });
+    expect(await first.collection('notes').count({ search: SECRET })).toBe(1);
+    await first.close();
+    const again = await open({ account, schema }, first.name);
+    const calls = vi.spyOn(engineOf(again), 'call');
+    expect(await again.collection('notes').count({ search: SECRET, changedSince })).toBe(1);
+    expect([keysWithSecret(), calls.mock.calls.filter(([{ call }]) => call === 'texts')]).toEqual([[], []]);
+  });
 });

@@ -23,6 +23,7 @@ export type { Presence } from './presence/presence.js';
 export type { PresenceChannel, Present } from './presence/presence-channel.js';
 export { between } from './queries/between.js';
 export type { Query } from './queries/query.js';
+export type { HistoryEntry } from './queries/row-history.js';
 export { add, assign, confirmed, increment, remove } from './rows/operators.js';
 export type { InsertOptions, NewRow, Row, RowChanges, RowConflict } from './rows/row.js';
 export type { Invitation, JoinOptions } from './stores/membership/invitation.js';

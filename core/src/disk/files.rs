@@ -3,13 +3,33 @@
 //! They are written in transactions of their own, so a disk that has no room for a file still takes
 //! small writes. A part has no checksum, because each reader checks its hash.
 
-use alloc::vec::Vec;
+use alloc::{format, string::String, vec::Vec};
 
 use super::record::{Key, Transaction, unseal};
 use crate::{
     files::{Catalog, FileId, Update},
     time::Timestamp,
 };
+
+/// A kind of numbered lists that stay on this device.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LocalKind {
+    /// The buckets of [`SearchTexts`](crate::rows::SearchTexts).
+    Texts,
+    /// The log of marks, whose records only the npm package reads.
+    Marks,
+}
+
+impl LocalKind {
+    /// Returns the name of a list.
+    pub fn name(self, number: u32) -> String {
+        let kind = match self {
+            Self::Texts => "texts",
+            Self::Marks => "marks",
+        };
+        format!("\x01{kind}{number:08x}")
+    }
+}
 
 /// Updates of files for one transaction.
 #[derive(Debug, Default)]
@@ -39,6 +59,11 @@ impl FileRecords {
     /// Replaces the list of this name.
     pub fn set_list(&mut self, name: &str, bytes: Vec<u8>) {
         self.lists.put(Key::List(name), bytes);
+    }
+
+    /// Takes back the replacement of a list.
+    pub fn unset_list(&mut self, name: &str) {
+        self.lists.changes.remove(&Self::list_key(name));
     }
 
     /// Adds the deletion of all parts of a file to a transaction.

@@ -40,7 +40,8 @@
 //! 3, text                page        the live entries of the keys from this text to the next page
 //! 4, author, n (8 bytes) body        a value that is too large for a commit or page
 //! 5, id, n (4 bytes)     part        a part of a file
-//! 6, text                list        the packs that a mailbox has listed, or the history of syncs
+//! 6, text                list        the packs that a mailbox has listed, the history of syncs,
+//!                                    texts for searches, or marks
 //! ```
 //!
 //! # Journal and checkpoints
@@ -113,7 +114,7 @@ mod value_ref;
 
 pub use cipher::{PAGE_KIND, RecordCipher};
 pub use error::DiskError;
-pub use files::FileRecords;
+pub use files::{FileRecords, LocalKind};
 pub use membership::StoredMembership;
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};

@@ -5,7 +5,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 use core::mem;
 
 use super::{
-    INLINE_BYTES_MAX, Preview, Sizes,
+    INLINE_BYTES_MAX, LocalKind, Preview, Sizes,
     backpressure::{Backpressure, Fill},
     journal::Journal,
     page,
@@ -20,6 +20,7 @@ use crate::{
     causality::{Entry, Key, Value, ValueRef},
     id::{Dot, StoreId},
     ordered::OrderedMap,
+    rows::bucket_of_update,
     store::{Batch, BatchId, Store},
 };
 
@@ -163,6 +164,13 @@ impl StoragePlanner {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
         if !batch.removed.is_empty() || !batch.hollowed.is_empty() {
             self.preview.invalidate();
+        }
+        for bucket in batch
+            .removed
+            .iter()
+            .filter_map(|removed| bucket_of_update(&removed.key))
+        {
+            self.draft.delete(RecordKey::List(&LocalKind::Texts.name(bucket)));
         }
         if let Some(record) = batch.sync_points.take() {
             self.draft.put(RecordKey::SyncPoints, record);

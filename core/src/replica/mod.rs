@@ -50,8 +50,8 @@ pub use self::{
     write::{
         restore::{EditedDocument, Restore, Restored},
         write_batch::{
-            CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, Kept, NewRow, Operation,
-            Outcome, RowAction, Seen, Write, WriteBatch,
+            CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, History, Kept, NewRow,
+            Operation, Outcome, RowAction, Seen, Write, WriteBatch,
         },
     },
 };
@@ -80,7 +80,7 @@ use crate::{
     id::{Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
-    rows::QueryPlanner,
+    rows::{QueryPlanner, SearchTexts},
     store::Store,
     time::{Clock, Timestamp},
     wire::Tag,
@@ -119,6 +119,7 @@ pub struct Replica {
     store: Store,
     /// A cache that queries build and update, although they only read.
     queries: RefCell<QueryPlanner>,
+    texts: RefCell<SearchTexts>,
     clock: Clock,
     random: Random,
     digests: Digests,
@@ -163,6 +164,7 @@ impl Replica {
         Self {
             store: empty_store(&config, &mut random),
             queries: RefCell::default(),
+            texts: RefCell::default(),
             clock: Clock::default(),
             digests: Digests::default(),
             inbox: Inbox::default(),

@@ -7,7 +7,7 @@ use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
     id::{AuthorId, Dot, MemberId, Peer, StoreId},
     presence::Presences,
-    rows::{Page, Query, ReadAhead, StoredRows, ValueSource},
+    rows::{Page, Query, ReadAhead, SearchTexts, StoredRows, ValueSource},
     store::Store,
     time::Timestamp,
 };
@@ -109,15 +109,35 @@ impl Replica {
     pub fn query_ahead(
         &self,
         query: &Query,
-        ahead: &ReadAhead,
+        ahead: Option<&ReadAhead>,
         values: ValueSource<'_>,
         now: Timestamp,
     ) -> Option<Page> {
+        let mut texts = self.search_texts();
+        if let Some(search) = query.search().filter(|search| !search.documents.is_empty()) {
+            texts.check(&self.store).then_some(())?;
+            let missing = search
+                .documents
+                .iter()
+                .map(|field| texts.missing(&query.collection, field).count());
+            if let missing_texts @ 1.. = missing.sum() {
+                return Some(Page {
+                    missing_texts,
+                    ..Page::default()
+                });
+            }
+        }
         let rows = StoredRows {
             store: &self.store,
-            ahead: Some(ahead),
+            ahead,
+            texts: Some(&texts),
         };
         self.queries.borrow_mut().query(rows, query, values, now)
+    }
+
+    /// Returns the texts of documents. Like the indexes, they are a cache that readers fill.
+    pub fn search_texts(&self) -> core::cell::RefMut<'_, SearchTexts> {
+        self.texts.borrow_mut()
     }
 
     /// Iterates over the plain keys of a range with their winners, in key order.

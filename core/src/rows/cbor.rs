@@ -159,6 +159,15 @@ pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(rest).ok().filter(|text| text.len() as u64 == length)
 }
 
+/// Returns the bytes of a well-formed text, also of one with half a surrogate pair (tag 273).
+pub(crate) fn text_bytes(bytes: &[u8]) -> Option<&[u8]> {
+    match head(bytes)? {
+        (TEXT, _, text) => Some(text),
+        (TAG, 273, tagged) => Some(head(tagged)?.2),
+        _ => None,
+    }
+}
+
 /// Returns the value of an integer or a float.
 pub(crate) fn number(bytes: &[u8]) -> Option<f64> {
     let (major, argument, []) = head(bytes)? else {

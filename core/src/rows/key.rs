@@ -39,6 +39,9 @@ const REMOVAL_HASH_BYTES: usize = 7;
 /// Begins the names of the fields and collections that applications do not see.
 pub(super) const HIDDEN: char = '\x01';
 
+/// Follows the name of a collection in that of its history.
+pub(crate) const HISTORY_SUFFIX: &str = "\x01history";
+
 /// Returns whether a key describes the store itself, as its title does. A clear and a restore
 /// leave such keys alone (PROTOCOL.md, "Metadata").
 pub fn is_metadata(key: &str) -> bool {

@@ -24,6 +24,7 @@ mod register;
 pub(crate) mod released;
 mod rest;
 mod row;
+mod search;
 mod subtotal;
 mod successors;
 mod sweep;
@@ -39,6 +40,7 @@ pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
 pub(crate) use entries::{entries_of, folded_entries, live_entries, rank_order, siblings_in, stored_size};
 pub(crate) use field::{Field, integer_of, items_of};
 pub(crate) use fields::{Fields, SEED_TAG};
+pub(crate) use key::HISTORY_SUFFIX;
 pub(crate) use key::{Item, Part, Place, is_name};
 pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
@@ -47,13 +49,14 @@ pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use queries::{
     Column, Condition, DiskQuery, Filter, KeyRange, Page, Query, QueryPlanner, ReadAhead, Selection, StoredRows,
-    range_of_type, write_sort_key,
+    Unseen, range_of_type, write_sort_key,
 };
 pub(crate) use register::{
     Candidate, FILL, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_fill, is_inert, is_marker, is_of_pin, outranks,
 };
 pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
+pub use search::{Fold, Search, SearchTexts, bucket_of_update};
 pub(crate) use subtotal::{Subtotal, Total};
 pub(crate) use successors::{distinct_origins, fold};
 pub use sweep::Sweep;

@@ -266,6 +266,7 @@ fn passes(filter: &Filter, id: &str, row: &Row) -> bool {
         condition.ranges.iter().any(is_in) && !condition.not.as_ref().is_some_and(|not| has_id(not, id))
     }
     match filter {
+        Filter::Search(_) | Filter::Changed(_) => unreachable!("`team-model.test.ts` has their laws"),
         Filter::All(parts) => parts.iter().all(|part| passes(part, id, row)),
         Filter::Any(parts) => parts.iter().any(|part| passes(part, id, row)),
         Filter::Not(inner) => !passes(inner, id, row),

@@ -10,11 +10,12 @@ use std::{fmt, sync::Arc};
 
 use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
-    disk::{FileRecords, Transaction},
+    disk::{FileRecords, LocalKind, Transaction},
     files::{Catalog, FileId, Reference, Update},
     id::Peer,
     ordered::OrderedMap,
     replica::{CommandError, Input, StorageFailure},
+    rows::bucket_of_update,
     store::{Batch, Store},
     time::Timestamp,
     wire::FileFrame,
@@ -209,6 +210,29 @@ impl FileState {
     pub(crate) fn save_list(&mut self, name: &str, bytes: Vec<u8>, now: Timestamp) {
         self.queued.0.set_list(name, bytes);
         drop(self.update(Vec::new(), now));
+    }
+
+    /// Stores lists by their names. The future resolves when they are durable.
+    pub(crate) fn write_lists(
+        &mut self,
+        lists: &mut dyn Iterator<Item = (String, Vec<u8>)>,
+        now: Timestamp,
+    ) -> Pending<Result<(), StoreError>> {
+        lists.for_each(|(name, bytes)| self.queued.0.set_list(&name, bytes));
+        self.update(Vec::new(), now)
+    }
+
+    /// Keeps waiting texts from being written after the commit that removes their documents.
+    pub(crate) fn notice_removals(&mut self, batch: &Batch) {
+        if !self.queued.1.is_empty() {
+            for bucket in batch
+                .removed
+                .iter()
+                .filter_map(|removed| bucket_of_update(&removed.key))
+            {
+                self.queued.0.unset_list(&LocalKind::Texts.name(bucket));
+            }
+        }
     }
 
     /// Returns the bytes of [`Self::save_list`], or none if they cannot be read.

@@ -6,7 +6,7 @@ use futures::TryFutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
     pack::{Backup, Export},
-    replica::{CommandError, Replica, Restore, Restored, Rights, Value, ValueState},
+    replica::{CommandError, History, Replica, Restore, Restored, Rights, Value, ValueState},
     roster::Roster,
     rows::{is_metadata, unexpired_files},
     store::Scan,
@@ -38,6 +38,8 @@ pub struct RestoreOptions {
     pub accepts_other_store: bool,
     /// The vector at the first attempt, for a caller that may repeat the call. Later writes stay.
     pub began: Option<VersionVector>,
+    /// The fields whose changes get an entry in the history of their collection.
+    pub histories: Vec<History>,
 }
 
 impl Handle {
@@ -182,8 +184,12 @@ impl Handle {
                 import::merge(file, &handle.replica).await?;
             }
             let mut restore = begin(backup);
-            while let Some(batch) = handle.read(|replica| restore.next_batch(replica)) {
-                // A rewrite compares hashes, so it needs no value from the storage.
+            while let Some(mut batch) = handle.read(|replica| restore.next_batch(replica)) {
+                // A rewrite compares hashes, so only a history needs values from the storage.
+                batch.histories.clone_from(&options.histories);
+                if let Some(values) = handle.load_for(&mut batch) {
+                    batch.values.extend(values.await.map_err(StoreError::from)?);
+                }
                 handle.submit(batch, None).1.await?;
                 yield_now.wait().await;
             }

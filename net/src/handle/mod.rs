@@ -1,6 +1,7 @@
 //! The handle of an open store, with which callers read, write and subscribe.
 
 mod backups;
+mod local_records;
 mod queries;
 
 use std::{future::Future, sync::Arc};

@@ -68,7 +68,7 @@ impl Handle {
                 }
                 loaded => loaded,
             };
-            let page = running.with_pages(|ahead| replica.query_ahead(&running.query, ahead, &mut load, now));
+            let page = running.with_pages(|ahead| replica.query_ahead(&running.query, Some(ahead), &mut load, now));
             if let Some(key) = not_arrived {
                 return Some(Err(StoreError::ValueNotArrived { key }));
             }

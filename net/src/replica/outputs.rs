@@ -41,6 +41,7 @@ impl State {
                         if self.relays.has_mailboxes() {
                             self.files.notice_own_references(&batch, self.replica.store());
                         }
+                        self.files.notice_removals(&batch);
                         if !batch.vector.is_empty() || !batch.restored.is_empty() {
                             self.files.stage.on_applied();
                         }

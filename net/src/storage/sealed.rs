@@ -150,7 +150,24 @@ impl StorageReader for SealedReader {
 
     fn read_ahead(&self, first: &[u8], upto: &[u8], count: usize) -> Pending<Result<Vec<Record>, StorageError>> {
         let [first, upto] = [first, upto].map(|key| self.sealer.stored_bound(key));
-        let (read, sealer) = (self.inner.read_ahead(&first, &upto, count), Arc::clone(&self.sealer));
+        self.open_all(self.inner.read_ahead(&first, &upto, count))
+    }
+
+    /// The order of pages is not known until all are loaded.
+    fn read_range(
+        &self,
+        first: &[u8],
+        upto: &[u8],
+        count: usize,
+    ) -> Option<Pending<Result<Vec<Record>, StorageError>>> {
+        (!is_page(first)).then_some(())?;
+        Some(self.open_all(self.inner.read_range(first, upto, count)?))
+    }
+}
+
+impl SealedReader {
+    fn open_all(&self, read: Pending<Result<Vec<Record>, StorageError>>) -> Pending<Result<Vec<Record>, StorageError>> {
+        let sealer = Arc::clone(&self.sealer);
         Box::pin(async move {
             let records = read.await?.into_iter();
             Ok(records.map(|(label, sealed)| sealer.open(&label, sealed)).collect())

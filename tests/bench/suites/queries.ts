@@ -112,14 +112,14 @@ export async function measure(harness: Harness) {
 }
 
 async function measureGrowth(harness: Harness) {
-  const { JOBS, timeOf } = await import('./queries/growth.ts');
+  const { JOBS, SHOWN_OBJECT, timeOf } = await import('./queries/growth.ts');
   const rows = [];
   for (const [label, [full, job]] of Object.entries(JOBS)) {
     const size = harness.scale(full, 20);
     const { factor }: Samples = await harness.rounds(label, 3, [OURS], async () => ({
       factor: (await timeOf(job, 10 * size)) / (await timeOf(job, size)),
     }));
-    rows.push(lower(`ten times ${label}`, 'times', factor, { limit: 30 }));
+    rows.push(lower(`ten times ${label}`, 'times', factor, label === SHOWN_OBJECT ? undefined : { limit: 30 }));
   }
   return rows;
 }

@@ -40,7 +40,7 @@ const SEARCHES = {
   'read-only': 'guides/invitations.html#share-read-only-or-limit-a-link',
   'self-host': 'deploy.html#deploy-in-five-minutes-self-host-a-relay',
   pagination: 'guides/queries.html#pagination',
-  'audit log': 'guides/recipes.html#history-and-audit-log',
+  'audit log': 'guides/search.html#history-and-audit-log',
   sum: 'guides/queries.html#keep-a-sum-for-each-group-up-to-date',
   csv: 'guides/large-data.html#import-a-csv-file',
 };

@@ -113,6 +113,7 @@ impl WasmStore {
         keeps_new: bool,
         accepts_other_store: bool,
         began: Vec<String>,
+        #[wasm_bindgen(unchecked_param_type = "readonly RecordedFields[] | undefined")] histories: JsValue,
     ) -> Result<Promise, Failure> {
         let began = Some(
             began
@@ -127,6 +128,7 @@ impl WasmStore {
                 keeps_new,
                 accepts_other_store,
                 began,
+                histories: crate::write_request::to_histories(convert::from_js(histories)?),
             },
         );
         Ok(promise(async move {

@@ -72,8 +72,11 @@ export function trace(store: Store, listener: (message: TracedMessage) => void):
 /** Returns the names of the collections that have rows, or that the application has asked for. */
 export async function collections(store: Store): Promise<string[]> {
   const stored = await store.internals.scheduler.call({ call: 'collections' });
-  // The title and the names of former members are in collections whose names begin with U+0001.
-  return [...new Set([...stored, ...store.internals.collections.names])].filter((name) => name[0] !== '\x01').sort();
+  // The title and the names of former members are in collections whose names have U+0001, as are
+  // histories.
+  return [...new Set([...stored, ...store.internals.collections.names])]
+    .filter((name) => !name.includes('\x01'))
+    .sort();
 }
 
 /** Returns a collection as it is stored: without the application's schema, defaults and names. */

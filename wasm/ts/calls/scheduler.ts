@@ -14,6 +14,7 @@
 import { unlessAborted } from '../basics/abort.js';
 import type { Failure } from '../basics/errors.js';
 import { Barrier } from '../basics/platform/barrier.js';
+import type { RecordedFields } from '../gossipstore.js';
 import { CLOSED, rethrow } from '../hosts/requests/failure.js';
 import {
   isNotice,
@@ -57,6 +58,8 @@ export class Scheduler {
   readonly #closed = new AbortController();
   /** How many calls were made. It tells whether one came between two others. */
   count = 0;
+  /** The declared histories, if there are any. Each request that writes rows carries them. */
+  histories: readonly RecordedFields[] | undefined;
   /** The error of calls after `close`. It is the reason for which the store has ended first. */
   closedFailure: Failure = CLOSED;
 
@@ -90,7 +93,9 @@ export class Scheduler {
    * nothing, because it shows this tab's pending writes by itself, and gets an event when they are
    * executed.
    */
-  async callForView<R extends RequestOf<'query' | 'scan' | 'unsent'>>(request: R): Promise<Reply<R>> {
+  async callForView<R extends RequestOf<'query' | 'scan' | 'unsent' | 'texts' | 'document'>>(
+    request: R,
+  ): Promise<Reply<R>> {
     try {
       return await this.#forward(request);
     } catch (error) {
@@ -162,7 +167,9 @@ export class Scheduler {
   }
 
   #forward<R extends Request>(request: R): Promise<Reply<R>>;
-  #forward(request: Request): Promise<unknown> {
+  #forward(given: Request): Promise<unknown> {
+    const { histories } = this;
+    const request = histories && (given.call === 'write' || given.call === 'restore') ? { ...given, histories } : given;
     // The engine may go on for other openings, so it has to hear of the reads that `close` ends.
     if (request.call === 'abortRead') return this.#destination.host.call(request);
     if (this.isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(this.closedFailure);

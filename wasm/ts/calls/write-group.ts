@@ -43,7 +43,8 @@ export class WriteGroup {
   add(request: RequestOf<'write'>): Promise<WriteReply> | undefined {
     const operation = request.operations[0] as WriteOperation;
     const bytes = this.#bytes + sizeOf(operation);
-    if (request.undoStep !== this.#last.undoStep || !this.#fits(operation, bytes)) return undefined;
+    const isAlike = request.undoStep === this.#last.undoStep && request.histories === this.#last.histories;
+    if (!isAlike || !this.#fits(operation, bytes)) return undefined;
     const index = this.#operations.push(operation) - 1;
     this.#last = request;
     this.#bytes = bytes;

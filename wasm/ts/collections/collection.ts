@@ -9,6 +9,7 @@ import { rowKey } from '../hosts/requests/operation.js';
 import type { StatusTracker } from '../hosts/requests/status-tracker.js';
 import type { GroupOf, GroupsQuery } from '../queries/groups.js';
 import type { Query, Queryable } from '../queries/query.js';
+import { type HistoryEntry, type HistoryQuery, RowHistory } from '../queries/row-history.js';
 import { RowReads } from '../queries/row-reads.js';
 import { RowViews } from '../queries/row-views.js';
 import { UnsentRows, type UnsentSource } from '../queries/unsent-rows.js';
@@ -95,6 +96,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   readonly #views: RowViews;
   readonly #writes: RowWrites;
   #unsent: UnsentRows | undefined;
+  #history: RowHistory | undefined;
 
   /** @internal */
   constructor(name: string, format: RowFormat, store: CollectionStore) {
@@ -103,7 +105,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
     this.#format = format;
     const onRead = (cell: RowCell) => this.#writes.onRead(cell);
     this.#views = new RowViews(name, format, store, onRead);
-    this.#reads = new RowReads(name, format, store, this.#views.table, onRead);
+    this.#reads = new RowReads(name, format, store, this.#views, onRead);
     this.#writes = new RowWrites(name, format, this.#views.table, store);
   }
 
@@ -320,6 +322,28 @@ export class Collection<T = Record<string, unknown>, New = T> {
     query?: GroupsQuery<T>,
   ): View<ReadonlyMap<GroupOf<Queryable<T>[K]>, number>> {
     return this.#views.groups(field, query as never) as never;
+  }
+
+  /**
+   * A live view of the share, from 0 to 1, of the documents whose texts a search has read for the
+   * first time on this device. It is `undefined` while no search waits for many of those.
+   */
+  get searchProgress(): View<number | undefined> {
+    return this.#views.texts.progress;
+  }
+
+  /**
+   * Returns a live view of the changes to the fields that the collection declares as `history`, the
+   * newest first: those of one row, or else of all. Each write adds its entries in its own
+   * transaction, and writes that are stored together share one. Deleting a row deletes its entries
+   * for good.
+   *
+   * It is not tamper-proof: any writer can change a row without an entry, and one with modified
+   * software can forge and delete entries. A wrong clock puts them at the wrong time.
+   */
+  history(query?: HistoryQuery): ListView<readonly HistoryEntry<T>[], HistoryEntry<T>> {
+    this.#history ??= new RowHistory(this.name, this.#format.definition, this.#store);
+    return this.#history.view(query) as never;
   }
 
   /** Returns a live view of one row. Without an id, it is loaded and empty. */

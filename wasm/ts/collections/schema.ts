@@ -25,11 +25,18 @@ export interface CollectionOptions<T, Defaulted extends keyof T, Docs> {
   /** Further fields that hold a shared document: `{ body: yjs }`. Each row has all of them. */
   docs?: Docs | undefined;
   /**
+   * The fields whose changes `history` lists. With `ttl`, an entry expires after so many
+   * milliseconds. Only a device with this declaration writes entries.
+   */
+  history?: NoInfer<readonly (keyof T)[] | { fields: readonly (keyof T)[]; ttl?: number | undefined }> | undefined;
+  /**
    * Indexes to build when the collection is first used, and not at the first query that needs
    * them. Each lists the fields of `where` in alphabetical order, and then those of `orderBy`. An
    * index also serves the reverse order, so list the one whose first sort key ascends.
    */
   indexes?: NoInfer<readonly (readonly Order<T>[])[]> | undefined;
+  /** The strings, lists of strings and documents in which a query's `search` looks. */
+  search?: NoInfer<readonly (FieldOfText<T> | keyof Docs)[]> | undefined;
   /** The names under which fields are stored. A renamed field keeps its old name here. */
   storedAs?: NoInfer<{ [K in keyof T | keyof Docs]?: string }> | undefined;
   /**
@@ -120,6 +127,10 @@ export interface SchemaDefinition {
   readonly collections?: ReadonlyMap<string, CollectionDefinition> | undefined;
   readonly presence?: StandardSchema | undefined;
 }
+
+type FieldOfText<T> = {
+  [K in keyof T]-?: [Extract<T[K], string | Iterable<string>>] extends [never] ? (unknown extends T[K] ? K : never) : K;
+}[keyof T];
 
 type Flat<T> = { [K in keyof T]: T[K] } & {};
 type WithOptional<T, Names> = { [K in keyof T as Exclude<K, Names>]: T[K] } & Partial<Pick<T, Names & keyof T>>;

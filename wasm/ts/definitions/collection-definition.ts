@@ -1,5 +1,5 @@
-import { classOf, isWellFormed } from '../basics/built-in.js';
-import { checkFunction, checkObject, checkOptions, invalidOptions } from '../basics/check.js';
+import { classOf, isPlainObject, isWellFormed } from '../basics/built-in.js';
+import { checkFunction, checkObject, checkOptions, checkTtl, invalidOptions } from '../basics/check.js';
 import { decodeValue, encodeValue } from '../data/codec/codec.js';
 import type { DocumentFormat } from '../documents/document-format.js';
 import { RESERVED_FIELDS } from '../rows/row.js';
@@ -8,10 +8,13 @@ import { checkValidator, type StandardSchema } from '../rows/validation.js';
 import { type Conversion, isRecord, Upgrade } from './upgrade.js';
 
 const METHOD = 'defineCollection';
-const OPTIONS = ['defaults', 'docs', 'indexes', 'storedAs', 'upgrade'] as const;
+const OPTIONS = ['defaults', 'docs', 'history', 'indexes', 'search', 'storedAs', 'upgrade'] as const;
 
 /** The longest name of a collection, in characters. It is part of the key of every field. */
 const NAME_LENGTH_MAX = 128;
+
+/** Each may add an entry to the transaction of a write. */
+const HISTORY_FIELDS_MAX = 32;
 
 /** The checked arguments of `defineCollection`. Its maps have the names of the application. */
 export class CollectionDefinition {
@@ -21,6 +24,10 @@ export class CollectionDefinition {
   readonly upgrades = new Map<string, Upgrade>();
   /** The sort keys of each declared index. */
   readonly indexes: readonly (readonly string[])[];
+  /** The fields that a search reads: the names of strings, and the stored names of documents. */
+  readonly search = { strings: [] as string[], documents: new Map<string, DocumentFormat>() };
+  /** The stored names of the recorded fields, and the time to live of an entry. */
+  readonly history: { readonly fields: string[]; readonly ttl: number | undefined } | undefined;
   /** The stored names by those of the application, and the reverse. */
   readonly #storedNames = new Map<string, string>();
   readonly #names = new Map<string, string>();
@@ -31,7 +38,9 @@ export class CollectionDefinition {
     const {
       defaults = {},
       docs = {},
+      history,
       indexes = [],
+      search = [],
       storedAs = {},
       upgrade = {},
     } = checkOptions(METHOD, options, OPTIONS);
@@ -60,6 +69,8 @@ export class CollectionDefinition {
       throw invalidOptions(METHOD, "`indexes` is a list of lists of fields, such as [['done', 'due']]");
     }
     this.indexes = indexes;
+    for (const name of checkFields('search', search)) this.#addSearched(name);
+    if (history !== undefined) this.history = this.#checkHistory(history);
   }
 
   /** Returns the stored name of a field. Throws if no field can have this name. */
@@ -110,6 +121,29 @@ export class CollectionDefinition {
     return 'CollectionSchema';
   }
 
+  #addSearched(name: string): void {
+    const [field, format] = [this.storedName(METHOD, name), this.docs.get(name)];
+    if (this.upgrades.has(name))
+      throw invalidOptions(METHOD, `\`search\` cannot read \`${name}\`, which has an \`upgrade\`; leave it out`);
+    if (format) this.search.documents.set(field, format);
+    else this.search.strings.push(name);
+  }
+
+  #checkHistory(history: unknown): NonNullable<CollectionDefinition['history']> {
+    const given = isPlainObject(history) ? history : { fields: history };
+    const { fields, ttl } = checkOptions(METHOD, given as { fields?: unknown; ttl?: unknown }, ['fields', 'ttl']);
+    const names = checkFields('history', fields);
+    const document = names.find((name) => this.docs.has(name));
+    if (document) throw invalidOptions(METHOD, `the document \`${document}\` can have no \`history\`; leave it out`);
+    // The engine cannot convert the old value, so the first entry would claim that there was none.
+    const upgraded = names.find((name) => this.upgrades.has(name));
+    if (upgraded)
+      throw invalidOptions(METHOD, `\`history\` cannot record \`${upgraded}\`, which has an \`upgrade\`; leave it out`);
+    if (names.length === 0 || names.length > HISTORY_FIELDS_MAX)
+      throw invalidOptions(METHOD, `list 1 to ${HISTORY_FIELDS_MAX} fields in \`history\`, or leave it out`);
+    return { fields: names.map((name) => this.storedName(METHOD, name)), ttl: checkTtl(METHOD, ttl) };
+  }
+
   #addUpgrade(name: string, conversions: unknown): void {
     const entries = checkObject(METHOD, `upgrade.${name}`, conversions);
     for (const [old, convert] of entries) {
@@ -131,6 +165,12 @@ export function checkCollectionName(method: string, name: unknown): void {
 /** Returns whether a value can name a collection, a row or a field. */
 export function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '' && !name.includes('\0') && isWellFormed(name);
+}
+
+/** Returns the different names in a list of fields. */
+function checkFields(option: string, names: unknown): string[] {
+  if (Array.isArray(names)) return [...new Set(Array.from(names, (name) => checkName(METHOD, name)))];
+  throw invalidOptions(METHOD, `\`${option}\` is a list of fields, such as ['title']`);
 }
 
 /** Returns the name of a field, or throws. */

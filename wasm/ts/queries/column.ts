@@ -26,7 +26,10 @@ export function columnOf(method: string, definition: CollectionDefinition, name:
   if (name === 'updatedAt') return { name, field: name, valueIn: ({ at }) => at };
   if (name === 'updatedBy') return { name, field: name, valueIn: ({ by }) => by };
   if (definition.docs.has(name))
-    throw invalidOptions(method, `queries do not see the document \`${name}\`; search its \`text()\``);
+    throw invalidOptions(
+      method,
+      `queries do not see the document \`${name}\`; declare it as \`search\`, and use that option`,
+    );
   if (PATH.test(name))
     throw invalidOptions(
       method,

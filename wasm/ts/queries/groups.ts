@@ -4,14 +4,11 @@ import { fromBytes } from '../data/codec/payload.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import type { Projection } from '../views/view.js';
 import { isList } from './condition.js';
-import type { Conditions } from './query.js';
+import type { CONDITIONS, Query } from './query.js';
 import { compareBytes, sortKey } from './sort-key.js';
 
 /** Which rows the groups count. */
-export interface GroupsQuery<T> {
-  /** As in `Query`. */
-  where?: Conditions<T> | readonly Conditions<T>[] | undefined;
-}
+export type GroupsQuery<T> = Pick<Query<T>, (typeof CONDITIONS)[number]>;
 
 /** The key of a group, for a field of the type `V`. `null` stands for a missing value, too. */
 export type GroupOf<V> = V extends ReadonlySet<infer E> | readonly (infer E)[] ? E : V extends undefined ? null : V;

@@ -1,10 +1,11 @@
 /** Queries of rows: checks them, and splits them into a request and the work of the tab. */
 import { classOf } from '../basics/built-in.js';
-import { checkFunction, checkLimit, invalidOptions } from '../basics/check.js';
+import { checkFlag, checkFunction, checkLimit, invalidOptions } from '../basics/check.js';
 import type { StoredDoc } from '../data/values/stored-doc.js';
 import type { CollectionDefinition } from '../definitions/collection-definition.js';
 import type { RowFormat } from '../definitions/row-format.js';
 import type { RowQueryRequest } from '../gossipstore.js';
+import type { RowRequest } from '../hosts/requests/host.js';
 import { idKey } from '../hosts/requests/row-request.js';
 import type { Row, RowInfo } from '../rows/row.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
@@ -49,6 +50,16 @@ export interface Query<T> {
   orderBy?: Order<T> | readonly Order<T>[] | undefined;
   /** A language tag, to sort texts by `Intl.Collator`. It does not affect `where`. */
   locale?: string | undefined;
+  /**
+   * Only rows that contain each of these words, in any of the fields that the collection declares
+   * as `search`. A word may be a part of another one. Case and accents do not matter. An empty text
+   * selects all rows.
+   */
+  search?: string | undefined;
+  /** Only rows with a change that this device lacked at a `store.mark()`, whatever its time. */
+  changedSince?: string | undefined;
+  /** Whether `changedSince` leaves out the changes of `store.me`. */
+  exceptMine?: boolean | undefined;
   /** How many rows to skip, as for a scroll bar. For the next page, prefer `after`. */
   offset?: number | undefined;
   /** The highest number of rows. */
@@ -59,7 +70,13 @@ export interface Query<T> {
   filter?: ((row: Row<T>) => unknown) | undefined;
 }
 
-export const QUERY_OPTIONS = ['where', 'orderBy', 'locale', 'offset', 'limit', 'after', 'filter'] as const;
+/** The options that the engine selects rows by. */
+export const CONDITIONS = ['where', 'search', 'changedSince', 'exceptMine'] as const;
+
+/** The longest `search`, in characters. Each word is one pass over the texts. */
+const SEARCH_LENGTH_MAX = 1_000;
+
+export const QUERY_OPTIONS = [...CONDITIONS, 'orderBy', 'locale', 'offset', 'limit', 'after', 'filter'] as const;
 
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
@@ -73,6 +90,8 @@ export class QueryPlan {
   readonly collection: string;
   readonly #format: RowFormat;
   readonly where: Where;
+  /** The conditions that only the engine can test, if there are any. */
+  readonly local: Pick<RowRequest, 'search' | 'since'> | undefined;
   /** The columns of `orderBy`, without the id that ends it. */
   readonly order: readonly Column[];
   /** The engine's order, and its name. */
@@ -105,7 +124,9 @@ export class QueryPlan {
     this.offset = offset;
     this.filter = checkFilter(method, query.filter);
     this.where = new Where(method, format, query.where);
-    this.selectsAll = !this.where.filter && !this.filter && after === undefined && offset === 0;
+    const local = { search: toSearch(method, definition, query.search), since: toSince(method, query) };
+    this.local = local.search || local.since ? local : undefined;
+    this.selectsAll = !this.where.filter && !this.local && !this.filter && after === undefined && offset === 0;
     const keys = parseOrder(method, orderBy);
     this.order = keys.slice(0, -1).map(({ name }) => columnOf(method, definition, name));
     // Only the tab knows the rules of a language, and can convert the old values of an upgrade.
@@ -123,7 +144,16 @@ export class QueryPlan {
       this.after = this.collation?.positionOf(this.order.map(read), after.id);
       if (!this.collation) this.#bounds = this.#boundsAfter(keysIn(this.#sorted, read) + idKey(after.id));
     }
-    this.key = JSON.stringify([this.where.filter, this.#bounds, keys, locale, this.after, offset, this.limit]);
+    this.key = JSON.stringify([
+      this.where.filter,
+      this.local,
+      this.#bounds,
+      keys,
+      locale,
+      this.after,
+      offset,
+      this.limit,
+    ]);
   }
 
   /** Whether the tab may leave out rows that the engine selects, so that the engine cannot count. */
@@ -153,11 +183,21 @@ export class QueryPlan {
   }
 
   /** Returns the request for the page after a position of the engine. */
-  request(select: RowQueryRequest['select'], limit: number, after?: string): RowQueryRequest {
+  request(select: RowQueryRequest['select'], limit: number, after?: string): RowRequest {
     const [from, until] = after === undefined ? this.#bounds : this.#boundsAfter(after);
     const columns = this.#sorted.map((sorted) => encodeColumn(...sorted));
     const { collection, where } = this;
-    return { collection, filter: where.filter, columns, from, until, reverse: this.#isReverse, limit, select };
+    return {
+      collection,
+      filter: where.filter,
+      columns,
+      from,
+      until,
+      reverse: this.#isReverse,
+      limit,
+      select,
+      ...this.local,
+    };
   }
 
   #boundsAfter(position: string): KeyRange {
@@ -205,6 +245,27 @@ function keysIn(columns: readonly Sorted[], read: (column: Column) => unknown): 
     isDescending ? inverted(sortKey(read(column))) : sortKey(read(column)),
   );
   return keys.join('');
+}
+
+function toSearch(method: string, definition: CollectionDefinition, words: unknown): RowRequest['search'] {
+  if (words === undefined) return undefined;
+  const { strings, documents } = definition.search;
+  if (strings.length + documents.size === 0)
+    throw invalidOptions(
+      method,
+      "`search` has no fields; declare them in `defineCollection`, as in `search: ['title']`",
+    );
+  if (typeof words !== 'string' || words.length > SEARCH_LENGTH_MAX)
+    throw invalidOptions(method, `\`search\` is a text of up to ${SEARCH_LENGTH_MAX} characters`);
+  const columns = strings.map((name) => encodeColumn(columnOf(method, definition, name)));
+  return words.trim() === '' ? undefined : [words.trim(), columns, [...documents.keys()]];
+}
+
+function toSince(method: string, { changedSince: mark, exceptMine }: Query<Fields>): RowRequest['since'] {
+  const isExcepting = checkFlag(method, 'exceptMine', exceptMine);
+  if (typeof mark === 'string') return { mark, exceptMine: isExcepting };
+  if (mark === undefined && !isExcepting) return undefined;
+  throw invalidOptions(method, '`changedSince` takes the result of `await store.mark()`');
 }
 
 function checkFilter<F>(method: string, filter: F): F {

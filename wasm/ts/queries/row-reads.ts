@@ -1,12 +1,13 @@
 /** Reads the rows of a collection once. */
 import { checkOptions } from '../basics/check.js';
 import { TimeSlice } from '../basics/platform/time-slice.js';
+import type { PendingWrites } from '../calls/pending-writes.js';
 import type { Scheduler } from '../calls/scheduler.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import type { RowFormat } from '../definitions/row-format.js';
-import type { RowQueryRequest } from '../gossipstore.js';
-import type { RowPage } from '../hosts/requests/host.js';
-import { rowRequest } from '../hosts/requests/row-request.js';
+import type { Documents } from '../documents/documents.js';
+import type { RowPage, RowRequest } from '../hosts/requests/host.js';
+import { allOf, rowRequest } from '../hosts/requests/row-request.js';
 import type { RowConflict } from '../rows/row.js';
 import { type Fields, freeze, NO_FIELDS, type RowCell, toCell } from '../rows/row-cell.js';
 import { nextPageSize } from '../views/load.js';
@@ -15,7 +16,8 @@ import type { Views } from '../views/views.js';
 import type { SortedPage } from './collated-pages.js';
 import { QUERY_OPTIONS, type Query, QueryPlan } from './query.js';
 import { RowPages } from './row-pages.js';
-import { allOf, unconvertedFilter } from './where.js';
+import type { SearchTexts } from './search-texts.js';
+import { unconvertedFilter } from './where.js';
 
 /** How often a query is repeated because rows have changed between its pages. */
 const ATTEMPTS_MAX = 2;
@@ -25,6 +27,8 @@ export interface ReadStore {
   readonly scheduler: Scheduler;
   readonly views: Views;
   readonly files: FileSource;
+  readonly documents: Documents;
+  readonly pending: PendingWrites;
 }
 
 /** Reads the page of some size after a position. */
@@ -44,6 +48,7 @@ export class RowReads {
   readonly #format: RowFormat;
   readonly #store: ReadStore;
   readonly #table: Table<RowCell>;
+  readonly #texts: SearchTexts;
   readonly #onRead: (cell: RowCell) => void;
 
   /** @param onRead takes the rows that the application reads */
@@ -51,13 +56,14 @@ export class RowReads {
     collection: string,
     format: RowFormat,
     store: ReadStore,
-    table: Table<RowCell>,
+    { table, texts }: { readonly table: Table<RowCell>; readonly texts: SearchTexts },
     onRead: (cell: RowCell) => void,
   ) {
     this.#collection = collection;
     this.#format = format;
     this.#store = store;
     this.#table = table;
+    this.#texts = texts;
     this.#onRead = onRead;
   }
 
@@ -117,6 +123,8 @@ export class RowReads {
     const checked = checkOptions(method, options, QUERY_OPTIONS);
     const plan = (sortsInTab: boolean) => new QueryPlan(method, this.#collection, this.#format, checked, sortsInTab);
     const planned = plan(false);
+    // The edits of open documents count, too.
+    if (planned.local) this.#store.pending.flush();
     return { planned, byId: planned.order.length > 0 && !planned.collation ? plan(true) : planned };
   }
 
@@ -184,8 +192,9 @@ export class RowReads {
     return result;
   }
 
-  readonly #send = async (request: RowQueryRequest): Promise<RowPage> => {
-    const page = await this.#store.scheduler.callNow({ call: 'query', ...request });
+  readonly #send = async (request: RowRequest): Promise<RowPage> => {
+    const read = () => this.#store.scheduler.callNow({ call: 'query', ...request });
+    const page = await (request.search ? this.#texts.complete(read) : read());
     this.#store.views.expect(page.revision);
     return page;
   };

@@ -2,10 +2,9 @@
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../basics/check.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import type { RowFormat } from '../definitions/row-format.js';
-import type { RowQueryRequest } from '../gossipstore.js';
-import type { ChangedEvent } from '../hosts/requests/host.js';
+import type { ChangedEvent, RowPage, RowRequest } from '../hosts/requests/host.js';
 import { collectionPrefix } from '../hosts/requests/prefixes.js';
-import { idKey, rowRequest } from '../hosts/requests/row-request.js';
+import { allOf, idKey, rowRequest } from '../hosts/requests/row-request.js';
 import { type Fields, NO_FIELDS, type RowCell, reuse, toCell } from '../rows/row-cell.js';
 import { type CellType, Table } from '../views/table.js';
 import type { Projection } from '../views/view.js';
@@ -13,11 +12,12 @@ import type { Selection } from '../views/window.js';
 import type { ReadPage, SortedPage } from './collated-pages.js';
 import { columnOf, encodeColumn } from './column.js';
 import { type GroupsQuery, groupsProjection } from './groups.js';
-import { QUERY_OPTIONS, type Query, QueryPlan } from './query.js';
+import { CONDITIONS, QUERY_OPTIONS, type Query, QueryPlan } from './query.js';
 import { RowPages } from './row-pages.js';
 import type { ReadStore } from './row-reads.js';
+import { SearchTexts } from './search-texts.js';
 import { compareBytes } from './sort-key.js';
-import { allOf, isUnconverted, unconvertedFilter } from './where.js';
+import { isUnconverted, unconvertedFilter } from './where.js';
 
 const LIST: Projection<readonly unknown[], unknown> = {
   all: (entries) => Object.freeze(entries.map(({ item }) => item)),
@@ -43,6 +43,7 @@ export class RowViews {
   readonly #store: ReadStore;
   readonly #onRead: (cell: RowCell) => void;
   readonly table: Table<RowCell>;
+  readonly texts: SearchTexts;
 
   /** @param onRead takes the rows that the application reads */
   constructor(collection: string, format: RowFormat, store: ReadStore, onRead: (cell: RowCell) => void) {
@@ -51,9 +52,14 @@ export class RowViews {
     this.#store = store;
     this.#onRead = onRead;
     this.table = new Table(rowCells(collection, store.files), store.views);
+    this.texts = new SearchTexts(collection, format.definition, store);
   }
 
-  view(options: (Query<Fields> & { count?: boolean | undefined }) | undefined) {
+  /** @param toItem converts a row, always to the same object. `undefined` leaves it out */
+  view(
+    options: (Query<Fields> & { count?: boolean | undefined }) | undefined,
+    toItem?: (row: object) => object | undefined,
+  ) {
     const checked = checkOptions('view', options, [...QUERY_OPTIONS, 'count']);
     const plan = new QueryPlan('view', this.#collection, this.#format, checked);
     const hasTotal = checkFlag('view', 'count', checked.count);
@@ -65,13 +71,17 @@ export class RowViews {
       limit: pages.skippedByCaller + plan.limit,
       hidden: pages.skippedByCaller,
       skips: pages.skippedByPage > 0,
-      route: plan.where.route,
+      route: plan.local ? undefined : plan.where.route,
+      isTestedByEngine: plan.local !== undefined,
       positionOf: (cell) => plan.positionOf(cell),
       covers: (_, end) => end === undefined && plan.selectsAll && !this.#format.hasLeftOut,
       compare: plan.compare,
       holdsAll: pages.needsAll || countsInTab,
       filter: plan.filter,
-      itemOf: (cell) => this.#itemOf(cell, plan),
+      itemOf: (cell) => {
+        const row = this.#itemOf(cell, plan);
+        return row && toItem ? toItem(row) : row;
+      },
       count: hasTotal ? this.#counter(plan.request('count', 0)) : undefined,
     };
     const key = `rows ${numberOf(this)} ${numberOf(plan.filter)} ${hasTotal} ${plan.key}`;
@@ -82,10 +92,10 @@ export class RowViews {
   groups(name: string, options: GroupsQuery<Fields> | undefined) {
     const format = this.#format;
     const column = columnOf('groups', format.definition, checkText('groups', 'field', name) ?? '');
-    const plan = new QueryPlan('groups', this.#collection, format, checkOptions('groups', options, ['where']));
+    const plan = new QueryPlan('groups', this.#collection, format, checkOptions('groups', options, CONDITIONS));
     const upgraded = [...plan.where.upgraded, ...(column.isUpgraded ? [name] : [])];
     const unconverted = upgraded.length > 0 ? unconvertedFilter(format, upgraded) : undefined;
-    const requestOf = (size: number, after?: string): RowQueryRequest =>
+    const requestOf = (size: number, after?: string): RowRequest =>
       unconverted
         ? { ...plan.request('rows', size, after), filter: allOf(plan.where.filter, unconverted) }
         : { ...rowRequest(this.#collection, ''), until: '', select: 'count' };
@@ -93,7 +103,8 @@ export class RowViews {
     const selection: Selection<RowCell> = {
       ...this.#selection((after, size, _, readFirst) => readFirst(requestOf(size, after))),
       limit: Number.POSITIVE_INFINITY,
-      route: plan.where.route,
+      route: plan.local ? undefined : plan.where.route,
+      isTestedByEngine: plan.local !== undefined,
       positionOf: (cell) =>
         isUnconverted(format, upgraded, cell) && plan.where.matches(cell) ? idKey(cell.id) : undefined,
       covers: () => false,
@@ -144,8 +155,10 @@ export class RowViews {
 
   #selection(pages: Pages): Pick<Selection<RowCell>, 'prefix' | 'read'> {
     const { scheduler, files } = this.#store;
-    const read: ReadPage = (request) => scheduler.callForView({ call: 'query', ...request });
-    const readInTurn: ReadPage = (request) => scheduler.call({ call: 'query', ...request, isFirstPage: true });
+    const read: ReadPage = (request) =>
+      this.#withTexts(request, () => scheduler.callForView({ call: 'query', ...request }));
+    const readInTurn: ReadPage = (request) =>
+      this.#withTexts(request, () => scheduler.call({ call: 'query', ...request, isFirstPage: true }));
     return {
       prefix: collectionPrefix(this.#collection),
       read: async (after, size, isFirstPage) => {
@@ -155,8 +168,13 @@ export class RowViews {
     };
   }
 
-  #counter(request: RowQueryRequest): Selection<RowCell>['count'] {
-    return (isFirstPage) => this.#store.scheduler.callForView({ call: 'query', ...request, isFirstPage });
+  #counter(request: RowRequest): Selection<RowCell>['count'] {
+    return (isFirstPage) =>
+      this.#withTexts(request, () => this.#store.scheduler.callForView({ call: 'query', ...request, isFirstPage }));
+  }
+
+  #withTexts({ search }: RowRequest, read: () => Promise<RowPage>): Promise<RowPage> {
+    return search ? this.texts.complete(read) : read();
   }
 
   /** Returns the row of a view. A filter that throws leaves out this row and no other. */

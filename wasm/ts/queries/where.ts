@@ -57,12 +57,6 @@ export class Where {
   }
 }
 
-/** Returns the filter of the rows that pass all of some filters. */
-export function allOf(...filters: (RowFilter | undefined)[]): RowFilter {
-  // An index serves only the conditions of the outermost list.
-  return { all: filters.flatMap((filter) => (filter && 'all' in filter ? filter.all : (filter ?? []))) };
-}
-
 /** Returns the filter of the rows in which one of these upgraded fields follows from older ones. */
 export function unconvertedFilter({ definition }: RowFormat, names: readonly string[]): RowFilter {
   const any = names.flatMap((name): RowFilter | [] => {

@@ -24,7 +24,7 @@ export type LoadKind =
   | 'first'
   /** Extends a window that has become short. */
   | 'refill'
-  /** Replaces a window whose offset may have moved. */
+  /** Replaces a window whose offset may have moved, or whose cells only the engine can test. */
   | 'shift'
   /** Replaces a window that has missed changes. All views wait for it. */
   | 'reload';
@@ -100,6 +100,11 @@ export class Load<C extends Cell> {
   onChanged(changes: ReadonlyMap<string, C | undefined> | undefined, revision: number): void {
     if (!changes) this.#missedRevision = revision;
     else for (const [id, cell] of changes) this.#changes.set(id, { cell, revision });
+  }
+
+  /** Returns the ids that its pages have selected. Call it before `cells`. */
+  readIds(): Iterable<string> {
+    return this.#cells.keys();
   }
 
   /** Returns the cells as they are after the last event. That must not be older than the pages. */

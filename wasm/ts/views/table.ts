@@ -50,7 +50,7 @@ export class Table<C extends Cell> {
   /** The windows whose loads have all their pages. */
   readonly #read = new Set<Window<C>>();
   readonly #counting = new Set<Window<C>>();
-  /** The windows that skip an offset, which a change may have moved. */
+  /** The windows that a change may have made outdated; see `mayShift`. */
   readonly #shifted = new Set<Window<C>>();
   /** The windows whose totals or offsets the incoming changes may concern. */
   readonly #concerned = new Set<Window<C>>();
@@ -302,7 +302,7 @@ export class Table<C extends Cell> {
   #noteConcerned(changes: ReadonlyMap<string, C | undefined> | undefined, fields: readonly string[] | undefined): void {
     const note = (window: Window<C>) => {
       window.changedAt = this.#changedAt;
-      if (window.selection.count || window.selection.skips) this.#concerned.add(window);
+      if (window.selection.count || mayShift(window)) this.#concerned.add(window);
     };
     this.#ranges.unrouted.forEach(note);
     this.#ranges.forChanged(fields, note);
@@ -316,8 +316,8 @@ export class Table<C extends Cell> {
   /** Starts the queries that a changed window needs: for its offset, more cells and its total. */
   #complete(window: Window<C>): void {
     if (!window.isLoaded || this.#isStale) return;
-    const { count, skips } = window.selection;
-    const isShifted = skips && window.startedAt < window.changedAt;
+    const { count } = window.selection;
+    const isShifted = mayShift(window) && window.startedAt < window.changedAt;
     this.#shifted[isShifted ? 'add' : 'delete'](window);
     if ((isShifted || window.isShort(SPARE_ITEMS / 2)) && !this.#loads.has(window))
       this.#load(window, isShifted ? 'shift' : 'refill');
@@ -346,6 +346,10 @@ export class Table<C extends Cell> {
     // The window was trimmed meanwhile, so the page does not follow its end.
     if (load.kind === 'refill' && load.after !== window.end) return;
     const slots = new Set([...patched, ...(load.kind === 'refill' ? NO_PATCHES : window.slots)]);
+    if (window.selection.isTestedByEngine) {
+      if (load.kind !== 'refill') window.passed.clear();
+      for (const id of load.readIds()) window.passed.add(id);
+    }
     for (const [id, cell] of load.cells()) {
       const slot = cell ? this.#slotOf(id) : this.#slots.get(id);
       if (!slot) continue;
@@ -455,6 +459,11 @@ export class Table<C extends Cell> {
     this.#slots.set(id, slot);
     return slot;
   }
+}
+
+/** Returns whether the tab cannot tell from a change which cells a window has after it. */
+function mayShift<C>({ selection }: Window<C>): boolean {
+  return Boolean(selection.skips || selection.isTestedByEngine);
 }
 
 /**

@@ -55,6 +55,8 @@ export interface Selection<C> {
   readonly hidden?: number;
   /** Whether its first page skips an offset, which each change may move. */
   readonly skips?: boolean;
+  /** Whether it has only cells that a read has returned. Each change then needs another read. */
+  readonly isTestedByEngine?: boolean;
   readonly route?: Route<C> | undefined;
   /** Whether the window needs all cells, to sort or count them. Pages may then have any order. */
   readonly holdsAll?: boolean;
@@ -111,6 +113,8 @@ export class Window<C> {
   readonly #byId = new Map<string, Entry<C>>();
   /** The last position before the window, if it skips cells. */
   start: string | undefined;
+  /** The ids that its loads have returned, if the selection `isTestedByEngine`. */
+  passed = new Set<string>();
   /** Whether its offset has skipped all cells, so that it may skip new ones, too. */
   isBeyondAll = false;
   /** The revisions of the last change that may concern it, and of the load that found its start. */
@@ -270,6 +274,7 @@ export class Window<C> {
   #entryOf(slot: Slot<C>): Entry<C> | undefined {
     const { selection, start, end } = this;
     if (selection.skips && (!this.isLoaded || this.isBeyondAll)) return undefined;
+    if (selection.isTestedByEngine && !this.passed.has(slot.id)) return undefined;
     const position = slot.shown && selection.positionOf(slot.shown);
     if (position === undefined || (end !== undefined && selection.compare(position, end) > 0)) return undefined;
     if (start !== undefined && selection.compare(position, start) <= 0) return undefined;

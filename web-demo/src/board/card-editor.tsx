@@ -6,6 +6,7 @@ import type { Card } from '../data/board.js';
 import { dayOf } from '../data/place.js';
 import { COVERS, DAYS, TAGS } from '../data/sample.js';
 
+import { CardHistory } from './card-history.js';
 import { Cover, TITLE_CHARS_MAX } from './card-parts.js';
 import { colourOf, nameOf, useBoard, usePeople } from './context.js';
 import { PhotoButton } from './photo.js';
@@ -74,6 +75,7 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
         ))}
         <PhotoButton card={card} />
       </fieldset>
+      <CardHistory card={card} />
       <div className="row">
         <select
           className="field grow"

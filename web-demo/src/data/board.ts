@@ -27,6 +27,7 @@ const collections = {
   cards: defineCollection(Card, {
     defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '', itemsAdded: 0 },
     docs: { note: yjs },
+    history: { fields: ['title', 'place', 'tags', 'deletedBy'], ttl: 30 * 24 * 60 * 60_000 },
   }),
   items: defineCollection(Item, { defaults: { done: false } }),
   people: defineCollection(Person),
@@ -72,6 +73,11 @@ export class Board {
   /** The cards that were edited last, whatever the size of the board. */
   get recentCards() {
     return this.cards.view({ orderBy: '-updatedAt', limit: 50 });
+  }
+
+  /** The cards that others have changed since a mark. */
+  changedSince(mark: string) {
+    return this.cards.view({ changedSince: mark, exceptMine: true, where: { deletedBy: '' }, limit: 50 });
   }
 
   itemsOf(card: string) {

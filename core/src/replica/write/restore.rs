@@ -135,7 +135,11 @@ impl Restore {
             count += 1 + present.len() + wanted.len();
             bytes += rows::stored_size(&wanted);
             let exists = |entries: &[Entry]| entries.first().is_some_and(|entry| entry.key == unit);
-            let is_kept = !exists(&wanted) && self.keeps_new || rows::is_metadata(&unit);
+            // A history only gets back the entries of the rows that return.
+            let is_history = row
+                .as_ref()
+                .is_some_and(|row| row.collection().ends_with(rows::HISTORY_SUFFIX));
+            let is_kept = !exists(&wanted) && (self.keeps_new || is_history) || rows::is_metadata(&unit);
             let is_later = |entry: &mut Entry| {
                 row.as_ref()
                     .is_some_and(|row| is_later_update(row, &entry.key, &wanted))
@@ -164,7 +168,7 @@ impl Restore {
                 self.restored.written += u64::from(self.repaired.contains(&unit));
                 continue;
             }
-            let is_seen = present.iter().all(|entry| self.seen.covers(&entry.dot));
+            let is_seen = !is_history && present.iter().all(|entry| self.seen.covers(&entry.dot));
             self.restored.written += u64::from(is_seen && exists(&wanted));
             self.restored.deleted += u64::from(is_seen && exists(&present) && !exists(&wanted));
             let parts = row

@@ -31,7 +31,7 @@ impl DiskQuery {
             Selection::Rows | Selection::Count | Selection::Groups(_)
         );
         // An offset would keep the entries of all rows before it.
-        (is_served && !query.is_declared && query.offset == 0).then(|| Self {
+        (is_served && !query.is_declared && query.offset == 0 && query.search().is_none()).then(|| Self {
             tally: Tally::new(&query),
             query,
             hidden_until,
@@ -65,7 +65,7 @@ impl DiskQuery {
             self.unfinished = all.split_off(all.partition_point(|entry| entry.key < *last.head()));
         }
         let mut rows = RowWalk::new(all.iter().map(Entry::lend), &self.query.collection, false);
-        let mut selector = Selector::new(&self.query, self.hidden_until);
+        let mut selector = Selector::new(&self.query, self.hidden_until, None);
         while let Some(row) = rows.next_row() {
             match self
                 .tally

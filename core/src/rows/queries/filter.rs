@@ -4,7 +4,11 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{Column, write_sort_key};
-use crate::rows::cbor;
+use crate::{
+    causality::Value,
+    id::{Dot, MemberId},
+    rows::{Search, cbor},
+};
 
 /// The first sort key or position of a range, and the first one after it.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
@@ -20,6 +24,32 @@ pub enum Filter {
     Not(Box<Filter>),
     /// Those whose field meets a condition. The direction of the column does not matter.
     Field(Column, Condition),
+    /// Those with some words. It must be one of the query's outermost conditions.
+    Search(Search),
+    /// Those with an entry that an earlier state lacked.
+    Changed(Unseen),
+}
+
+/// The entries that a version vector does not cover.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unseen {
+    /// Each author (16 bytes) and its last event (8, big-endian), sorted.
+    pub vector: Value,
+    /// The member whose entries do not count.
+    pub except: Option<MemberId>,
+}
+
+impl Unseen {
+    pub(super) fn includes(&self, dot: Dot) -> bool {
+        let counts = self.vector.as_chunks::<24>().0;
+        let author = u128::from_be_bytes(dot.author.0);
+        let author_of = |count: &[u8; 24]| count.first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes));
+        let found = counts.get(counts.partition_point(|count| author_of(count) < author));
+        let last = found
+            .filter(|count| author_of(count) == author)
+            .and_then(|count| count.last_chunk());
+        dot.n > last.map_or(0, |bytes| u64::from_be_bytes(*bytes)) && self.except != Some(dot.author.member())
+    }
 }
 
 /// The tests that a value must all pass.

@@ -253,7 +253,7 @@ fn read_tested(
     rows: &mut dyn Iterator<Item = Found>,
     source: ValueSource<'_>,
 ) -> Option<Page> {
-    let mut selector = Selector::new(query, store.hidden_until());
+    let mut selector = Selector::new(query, store.hidden_until(), store.texts);
     let (mut visits, mut last) = (Vec::new(), None);
     let (mut is_complete, mut is_cut_short) = (true, false);
     for (lookups, (key, position)) in rows.enumerate() {
@@ -288,7 +288,7 @@ fn tally(
     rows: &mut dyn Iterator<Item = Found>,
     source: ValueSource<'_>,
 ) -> Option<Page> {
-    let mut selector = Selector::new(query, store.hidden_until());
+    let mut selector = Selector::new(query, store.hidden_until(), store.texts);
     let mut tally = Tally::new(query);
     let mut is_complete = true;
     for (key, _) in rows {

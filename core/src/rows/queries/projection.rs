@@ -59,6 +59,8 @@ pub(super) struct Cost {
     pub(super) work: usize,
     /// About the bytes of the entries.
     pub(super) bytes: usize,
+    /// The bytes of texts that were searched.
+    pub(super) searched: usize,
     /// Whether a value was requested from the source.
     pub(super) has_loaded: bool,
 }

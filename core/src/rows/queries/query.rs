@@ -6,7 +6,7 @@ use super::{Filter, KeyRange, filter::everything};
 use crate::{
     causality::{Entry, Key, Value},
     limits::KEY_BYTES_MAX,
-    rows::{Row, RowKey, Unreadable, ValueSource, collection_prefix, entries::load, stored_size},
+    rows::{Row, RowKey, Search, Unreadable, ValueSource, collection_prefix, entries::load, stored_size},
 };
 
 /// The most rows and about the most bytes in a page. A caller decodes one in some milliseconds.
@@ -86,6 +86,9 @@ pub struct Page {
     /// For [`Selection::Values`], a CBOR array: for each row its id, and then its values. A value
     /// that is no text is a byte string with its encoding.
     pub values: Vec<u8>,
+    /// How many of the searched documents lack their texts. Unless it is 0, the page is void: supply
+    /// [them](crate::rows::SearchTexts::missing), and ask again.
+    pub missing_texts: usize,
 }
 
 /// A row that a page may contain: its key, its entries and its position.
@@ -141,6 +144,13 @@ impl Query {
             Selection::Values(_) | Selection::Conflicts => true,
             Selection::Count | Selection::Groups(_) => false,
         }
+    }
+
+    pub(crate) fn search(&self) -> Option<&Search> {
+        self.filter.parts().iter().find_map(|part| match part {
+            Filter::Search(search) => Some(search),
+            _ => None,
+        })
     }
 
     pub(super) fn page_rows(&self) -> usize {

@@ -9,7 +9,7 @@ use super::row_walk::{LentRow, RowWalk};
 use crate::{
     causality::{Entry, LentEntry},
     disk::INLINE_BYTES_MAX,
-    rows::rank_order,
+    rows::{SearchTexts, rank_order},
     store::{Scan, Store},
 };
 
@@ -31,6 +31,8 @@ pub struct StoredRows<'a> {
     pub store: &'a Store,
     /// `None` if the caller cannot read pages. Each evicted value is then loaded by itself.
     pub ahead: Option<&'a ReadAhead>,
+    /// Needed for a search.
+    pub texts: Option<&'a SearchTexts>,
 }
 
 impl ReadAhead {
@@ -107,7 +109,7 @@ impl<'a> StoredRows<'a> {
 
     /// Returns the same rows, for a query that reads few or scattered ones.
     pub(super) fn without_pages(self) -> Self {
-        self.store.into()
+        Self { ahead: None, ..self }
     }
 
     /// Returns whether a step has to end before this row, and then asks for the pages up to `until`.
@@ -135,7 +137,11 @@ impl<'a> StoredRows<'a> {
 
 impl<'a> From<&'a Store> for StoredRows<'a> {
     fn from(store: &'a Store) -> Self {
-        Self { store, ahead: None }
+        Self {
+            store,
+            ahead: None,
+            texts: None,
+        }
     }
 }
 

@@ -16,6 +16,9 @@ pub(super) const STEP_WORK: usize = 12 * 1024;
 /// About the bytes of a segment, and the most that one step loads.
 pub(super) const SEGMENT_BYTES: usize = 512 * 1024;
 
+/// About the bytes that a search reads in the time of one entry.
+const SEARCHED_BYTES_PER_WORK: usize = 256;
+
 /// The work of finding the first key of a range.
 const SEEK_WORK: usize = 8;
 
@@ -46,7 +49,12 @@ struct Segment {
 impl Cost {
     /// Returns whether a step has to end.
     pub(super) fn ends_step(self) -> bool {
-        self.work >= STEP_WORK || self.has_loaded && self.bytes >= SEGMENT_BYTES
+        self.time() >= STEP_WORK || self.has_loaded && self.bytes >= SEGMENT_BYTES
+    }
+
+    /// Returns the work with that of a search, which no index would save.
+    fn time(self) -> usize {
+        self.work + self.searched / SEARCHED_BYTES_PER_WORK
     }
 }
 
@@ -78,7 +86,7 @@ impl Scan {
 
     /// Does one step, and adds its work to `spent`. Returns the page if that was the last.
     pub(super) fn step(&mut self, store: StoredRows<'_>, source: ValueSource<'_>, spent: &mut usize) -> Option<Page> {
-        let mut selector = Selector::new(&self.query, store.hidden_until());
+        let mut selector = Selector::new(&self.query, store.hidden_until(), store.texts);
         let is_one_range = self.segments.is_sorted_by(|one, next| one.until == next.from);
         let store = if is_one_range && selector.reads_values() {
             store
@@ -91,7 +99,8 @@ impl Scan {
             at += found;
             let cost = selector.cost();
             let has_loaded_enough = cost.has_loaded && cost.bytes >= SEGMENT_BYTES;
-            if cost.work + seeks * SEEK_WORK >= self.step_work || has_loaded_enough || seeks > 0 && store.is_waiting() {
+            if cost.time() + seeks * SEEK_WORK >= self.step_work || has_loaded_enough || seeks > 0 && store.is_waiting()
+            {
                 *spent += cost.work;
                 // Changes have voided more than a whole scan.
                 if self.voided_bytes > self.tallied_bytes.max(SEGMENT_BYTES) {

@@ -3,13 +3,13 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Column, Condition, Filter, Query, Selection,
+    Column, Condition, Filter, Query, Selection, Unseen,
     projection::{Cost, Outcome, Projected, Projection},
     row_walk::LentRow,
     write_sort_key,
 };
 use crate::{
-    rows::{ValueSource, cbor},
+    rows::{SearchTexts, ValueSource, cbor, search::Matcher},
     time::Timestamp,
 };
 
@@ -19,6 +19,8 @@ pub(super) struct Selector<'a> {
     order: Vec<Slot<'a>>,
     /// The columns of the selection.
     selected: Vec<Slot<'a>>,
+    /// The search, and its columns of strings. It is tested last, because it costs the most.
+    search: Option<(Matcher<'a>, Vec<Slot<'a>>)>,
     /// A buffer for sort keys.
     key: Vec<u8>,
 }
@@ -30,6 +32,7 @@ enum Test<'a> {
     Not(Box<Test<'a>>),
     Id(&'a Condition),
     Field(Slot<'a>, &'a Condition),
+    Changed(&'a Unseen),
 }
 
 /// A column, and its index in a projection.
@@ -39,7 +42,8 @@ struct Slot<'a> {
 }
 
 impl<'a> Selector<'a> {
-    pub(super) fn new(query: &'a Query, hidden_until: Timestamp) -> Self {
+    /// `texts` are needed if the query has a search.
+    pub(super) fn new(query: &'a Query, hidden_until: Timestamp, texts: Option<&'a SearchTexts>) -> Self {
         let selected = match &query.selection {
             Selection::Groups(column) => core::slice::from_ref(column),
             Selection::Values(columns) => columns,
@@ -49,6 +53,10 @@ impl<'a> Selector<'a> {
         let mut selector = Self::sorting(if is_sorted { &query.columns } else { &[] }, hidden_until);
         selector.test = Test::new(&query.filter, &mut selector.projection);
         selector.selected = Slot::all(selected, &mut selector.projection);
+        if let Some((search, texts)) = query.search().zip(texts) {
+            let strings = Slot::all(&search.strings, &mut selector.projection);
+            selector.search = Some((Matcher::new(search, texts), strings));
+        }
         selector
     }
 
@@ -60,6 +68,7 @@ impl<'a> Selector<'a> {
             projection,
             test: Test::All(Vec::new()),
             selected: Vec::new(),
+            search: None,
             key: Vec::new(),
         }
     }
@@ -67,9 +76,20 @@ impl<'a> Selector<'a> {
     /// Reads a row. One that fails the filter is absent.
     pub(super) fn read(&mut self, row: LentRow<'a, '_>, source: ValueSource<'_>) -> Outcome {
         match self.projection.read(row, source) {
-            Outcome::Read if !self.test.passes(row.id, &self.projection.values, &mut self.key) => Outcome::Absent,
+            Outcome::Read if !self.passes(row) => Outcome::Absent,
             outcome => outcome,
         }
+    }
+
+    #[inline(always)]
+    fn passes(&mut self, row: LentRow<'a, '_>) -> bool {
+        let Projection { values, cost, .. } = &mut self.projection;
+        self.test.passes(&row, values, &mut self.key)
+            && self.search.as_mut().is_none_or(|(matcher, strings)| {
+                let matches = matcher.matches(row.head, &mut strings.iter().map(|slot| slot.value(values)));
+                cost.searched = matcher.searched;
+                matches
+            })
     }
 
     /// Returns the position of the last row, and the offset of its id in that.
@@ -111,15 +131,18 @@ impl<'a> Test<'a> {
             Filter::Not(inner) => Self::Not(Self::new(inner, projection).into()),
             Filter::Field(column, condition) if column.field == "id" => Self::Id(condition),
             Filter::Field(column, condition) => Self::Field(Slot::new(column, projection), condition),
+            Filter::Search(_) => Self::All(Vec::new()),
+            Filter::Changed(unseen) => Self::Changed(unseen),
         }
     }
 
-    fn passes(&self, id: &str, values: &[Projected<'_>], key: &mut Vec<u8>) -> bool {
+    fn passes(&self, row: &LentRow<'_, '_>, values: &[Projected<'_>], key: &mut Vec<u8>) -> bool {
         match self {
-            Self::All(parts) => parts.iter().all(|part| part.passes(id, values, key)),
-            Self::Any(parts) => parts.iter().any(|part| part.passes(id, values, key)),
-            Self::Not(inner) => !inner.passes(id, values, key),
-            Self::Id(condition) => condition.matches_id(id),
+            Self::All(parts) => parts.iter().all(|part| part.passes(row, values, key)),
+            Self::Any(parts) => parts.iter().any(|part| part.passes(row, values, key)),
+            Self::Not(inner) => !inner.passes(row, values, key),
+            Self::Id(condition) => condition.matches_id(row.id),
+            Self::Changed(unseen) => row.entries.iter().any(|entry| unseen.includes(entry.dot)),
             Self::Field(slot, condition) => condition.matches(slot.value(values), key),
         }
     }

@@ -14,7 +14,7 @@ const VALUES_BYTES_MAX: usize = 64 * 1024;
 /// Reads a page in the order of the ids, as far as one step gets, and adds its work to `spent`.
 /// `None` if values or pages are pending.
 pub(super) fn walk(query: &Query, store: StoredRows<'_>, source: ValueSource<'_>, spent: &mut usize) -> Option<Page> {
-    let mut selector = Selector::new(query, store.hidden_until());
+    let mut selector = Selector::new(query, store.hidden_until(), store.texts);
     let mut ranges = query.key_ranges();
     if query.reverse {
         ranges.reverse();

@@ -17,10 +17,10 @@ async function subscribed<V extends { ready: Promise<unknown>; subscribe(listene
 }
 
 const operators =
-  (changeOf: (n: number) => unknown): Job =>
+  (changeOf: (n: number) => unknown, isShown = true): Job =>
   async (rows, size) => {
     await rows.insert({ id: 'r' });
-    await subscribed(rows.row('r'));
+    if (isShown) await subscribed(rows.row('r'));
     return () => Promise.all(range(size).map((n) => rows.update('r', { items: changeOf(n) })));
   };
 
@@ -32,10 +32,14 @@ const besideViews =
     return () => Promise.all(range(size).map((n) => rows.update(`r${n}`, { rank: -1 })));
   };
 
+/** Its subscriber gets a new frozen object for each call, so this job itself is quadratic. */
+export const SHOWN_OBJECT = '`assign` to a shown object, 200 calls';
+
 /** Each job with the smaller of its two sizes. */
 export const JOBS: Readonly<Record<string, readonly [size: number, job: Job]>> = {
   '`add` to a shown set, 200 calls': [200, operators((n) => add(`tag ${n}`))],
-  '`assign` to a shown object, 200 calls': [200, operators((n) => assign({ [`name ${n}`]: n }))],
+  '`assign` to an object, 200 calls': [200, operators((n) => assign({ [`name ${n}`]: n }), false)],
+  [SHOWN_OBJECT]: [200, operators((n) => assign({ [`name ${n}`]: n }))],
   '`loadMore(50)` to the end of 2,000 rows': [
     2_000,
     async (rows, size) => {

@@ -12,6 +12,7 @@ import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from '../.
 import * as published from '../../gossipstore.js';
 import { guardExports, knownDefect, reportPanic } from '../requests/defects.js';
 import { MessageChannel, provideWebSocket, WebSocket } from './background.js';
+import { foldCharacter } from './fold.js';
 
 export type Bindings = Pick<
   typeof published,
@@ -48,7 +49,7 @@ async function start(): Promise<Bindings> {
   const choice = engineChoice();
   const { debug } = choice;
   const bindings = debug?.bindings ?? published;
-  bindings.useRuntime({ MessageChannel, setTimeout, WebSocket, guardExports });
+  bindings.useRuntime({ MessageChannel, setTimeout, WebSocket, guardExports, foldCharacter });
   const source = configuredWasm() ?? locate(debug?.url ?? publishedUrl);
   const isUrl = source instanceof URL;
   const instantiate = async () => bindings.default({ module_or_path: isUrl ? await findWasm(source) : source });

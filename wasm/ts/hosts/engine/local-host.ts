@@ -36,6 +36,7 @@ import { ChunkReads } from './chunk-reads.js';
 import { DurabilityGate } from './durability-gate.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
+import { LocalConditions } from './local-conditions.js';
 import { connect, freeSuperseded, hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
 import { Preview } from './preview.js';
@@ -54,6 +55,7 @@ interface Running {
   readonly status: StatusReporter;
   readonly relays: RelayAccess;
   readonly files: UnfinishedFiles;
+  readonly conditions: LocalConditions;
   /** Each function releases one reference that keeps a Node process running. */
   readonly keepAlives: Set<() => void>;
   /** The number of the engine's last presence change that was reported. */
@@ -184,6 +186,11 @@ export class LocalHost implements StoreHost {
     return 'running' in this.#phase ? this.#phase.running : undefined;
   }
 
+  get #openEngine(): WasmStore {
+    if (!this.engine) throw this.#failure;
+    return this.engine;
+  }
+
   /** The error of calls while no store is open. */
   get #failure(): Failure {
     return this.endedBy ?? NOT_OPEN;
@@ -246,10 +253,18 @@ export class LocalHost implements StoreHost {
           this.#emit({ event: 'status', status });
         return status;
       }
+      case 'texts':
+        return running.conditions.texts.supply(request);
       case 'import':
         return this.#awaitWrite(store.importSnapshot(request.snapshot));
       case 'restore': {
-        const restored = store.restore(request.snapshot, request.keepsNew, request.fromOtherStore, request.began);
+        const restored = store.restore(
+          request.snapshot,
+          request.keepsNew,
+          request.fromOtherStore,
+          request.began,
+          request.histories,
+        );
         return restored.then(async (counts) => ({ ...counts, revision: await this.#awaitWrite(undefined) }));
       }
       case 'addChunk':
@@ -308,7 +323,7 @@ export class LocalHost implements StoreHost {
       case 'close':
         return this.#close(running, request.reason ?? CLOSED);
       default:
-        return this.#read(store, request);
+        return this.#read(running, request);
     }
   }
 
@@ -335,7 +350,18 @@ export class LocalHost implements StoreHost {
     this.state = new StoreState({ ...opened, ...remembered, database: database?.identity, revision: 0, presences: [] });
     const relays = new RelayAccess(store, request, this.state);
     const files = new UnfinishedFiles();
-    this.#start({ store, request, settings, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
+    const conditions = new LocalConditions(() => this.#openEngine, request.storage === 'memory');
+    this.#start({
+      store,
+      request,
+      settings,
+      status,
+      relays,
+      files,
+      conditions,
+      keepAlives: new Set(),
+      presenceVersion: 0,
+    });
     this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
     this.#afterLoad(() => this.#preview?.start());
     this.#afterLoad(updateRecoveryCopy);
@@ -412,10 +438,10 @@ export class LocalHost implements StoreHost {
     );
   }
 
-  #read(store: WasmStore, request: ReadRequest): unknown {
-    const early = this.#phase.is === 'loading' ? this.#readWhileLoading(store, request) : undefined;
+  #read(running: Running, request: ReadRequest): unknown {
+    const early = this.#phase.is === 'loading' ? this.#readWhileLoading(running, request) : undefined;
     const page = request.call === 'scan' || request.call === 'query' ? this.#preview?.find(request) : undefined;
-    const result = early ?? page ?? read(store, request);
+    const result = early ?? page ?? read(running.store, request, running.conditions);
     if (result instanceof Promise && ruleOf(request).holdsWrites?.(request)) {
       const release = this.#slowReads.add(scopeOf(request));
       result.then(release, release);
@@ -431,13 +457,13 @@ export class LocalHost implements StoreHost {
   }
 
   /** Reads the disk while the store is still loading, or else waits for the load. */
-  async #readWhileLoading(store: WasmStore, request: ReadRequest): Promise<unknown> {
+  async #readWhileLoading({ store, conditions }: Running, request: ReadRequest): Promise<unknown> {
     // If the stored data is damaged, loading fails, and so does this.
     const result = await readFromDisk(store, request).catch(() => undefined);
     if (result !== undefined) return result;
     if (this.#phase.is === 'loading') await this.#phase.queue.drained();
     if (this.endedBy) throw this.#failure;
-    return this.#whenDurable(read(store, request));
+    return this.#whenDurable(read(store, request, conditions));
   }
 
   /** Runs a function when the store is loaded, before all calls that wait for that. */

@@ -5,6 +5,7 @@
 import { isStorePartial } from '../../basics/errors.js';
 import { setRealTimeout } from '../../basics/platform/timers.js';
 import type { WasmStore } from '../../gossipstore.js';
+import { hasLocalConditions } from '../requests/host.js';
 import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './stored-pages.js';
 
 /** A list, and a view for each of its cards. Later requests are not of the first screen. */
@@ -54,8 +55,9 @@ export class Preview {
 
   /** Notes a request. Returns its stored answer, if it has a current one. */
   find(request: PageRequest): AnyPage | undefined {
-    // A patch cannot tell which rows an offset skips.
-    if (!request.isFirstPage || (request.call === 'query' && request.offset)) return undefined;
+    // A patch cannot tell which rows an offset skips, or a search or a mark selects.
+    if (!request.isFirstPage || (request.call === 'query' && (request.offset || hasLocalConditions(request))))
+      return undefined;
     const key = keyOf(request);
     if (key.length > REQUEST_CHARS_MAX) return undefined;
     // A request that had to wait for the load comes a second time.

@@ -2,13 +2,14 @@
 
 import { andThen } from '../../basics/platform/and-then.js';
 import type { WasmStore } from '../../gossipstore.js';
-import type { CallOfKind, RequestOf } from '../requests/host.js';
+import { type CallOfKind, hasLocalConditions, type RequestOf } from '../requests/host.js';
+import type { LocalConditions } from './local-conditions.js';
 import { queryRows, queryWhileLoading } from './row-page.js';
 
 export type ReadRequest = RequestOf<CallOfKind<'read'>>;
 
 /** Returns the reply, or a promise of it. */
-export function read(store: WasmStore, request: ReadRequest): unknown {
+export function read(store: WasmStore, request: ReadRequest, local: LocalConditions): unknown {
   switch (request.call) {
     case 'get': {
       const { keys } = request;
@@ -21,7 +22,9 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
     case 'scan':
       return store.scan(request);
     case 'query':
-      return queryRows(store, request);
+      return hasLocalConditions(request) ? local.query(request) : queryRows(store, request);
+    case 'mark':
+      return local.marks.take();
     case 'unsent':
       return store.unsentRows(request.collection);
     case 'document':

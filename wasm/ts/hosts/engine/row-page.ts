@@ -13,7 +13,10 @@ export async function queryWhileLoading(store: WasmStore, request: RowQueryReque
   return page && unpack(page, request);
 }
 
-function unpack({ text, bytes, others, skipped, last, count, revision }: PackedRowPage, { select }: RowQueryRequest) {
+function unpack(
+  { text, bytes, others, skipped, last, count, missing, revision }: PackedRowPage,
+  { select }: RowQueryRequest,
+) {
   const page: RowPage = { rows: [], last, count, revision };
   const items = text.split('\0');
   let [item, byte, other] = [0, 0, 0];
@@ -23,6 +26,7 @@ function unpack({ text, bytes, others, skipped, last, count, revision }: PackedR
     byte += Number(next());
     return bytes.subarray(start, byte);
   };
+  if (missing > 0) page.missing = missing;
   if (skipped !== undefined) page.skipped = skipped;
   if (select === 'values') page.values = bytes;
   if (select === 'groups') page.groups = [];

@@ -26,7 +26,9 @@ import type {
   MemberList,
   Page,
   PresenceEntry,
+  RecordedFields,
   RestoreOutcome,
+  RowColumn,
   RowQueryRequest,
   ScanRequest,
   Status,
@@ -44,9 +46,20 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 46;
+export const TABS_VERSION = 47;
 
 import type { Place } from '../directory/place.js';
+
+/** A query, with the conditions that need the texts or the marks of this device. */
+export interface RowRequest extends RowQueryRequest {
+  readonly search?: [words: string, strings: RowColumn[], documents: string[]] | undefined;
+  readonly since?: { readonly mark: string; readonly exceptMine: boolean } | undefined;
+}
+
+/** Returns whether only the engine can tell which rows a query selects. */
+export function hasLocalConditions({ search, since }: RowRequest): boolean {
+  return search !== undefined || since !== undefined;
+}
 
 /** The first rows of a query, all read at one moment. */
 export interface RowPage {
@@ -60,6 +73,8 @@ export interface RowPage {
   groups?: [value: Uint8Array, count: number][];
   /** An encoded array: for each row its id and its values. Those that are no texts are encoded. */
   values?: Uint8Array;
+  /** How many searched documents lack their texts. The page is void then; see `texts`. */
+  missing?: number;
   /** The revision of the store that the page shows. See `Changes`. */
   revision: number;
 }
@@ -190,7 +205,21 @@ export interface Calls {
   };
   scan: { request: ScanRequest & PageOptions; reply: Page };
   /** Reads rows. `isExpected` as in `siblings`. */
-  query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  query: { request: RowRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  /**
+   * Supplies the plain texts of documents, for searches. The reply has the id and then the version
+   * of each of the next documents without a text.
+   */
+  texts: {
+    request: {
+      collection: string;
+      field: string;
+      texts: readonly (readonly [id: string, version: string, text: string])[];
+    };
+    reply: readonly string[];
+  };
+  /** See `GossipStore.mark`. */
+  mark: { request: object; reply: string };
   /** The ids of the rows with a value or a file of this device that has no copy yet. */
   unsent: { request: { collection: string }; reply: readonly string[] };
   /** The updates of a document, without the bytes of those that are `known`. */
@@ -230,7 +259,13 @@ export interface Calls {
   beginRestore: { request: object; reply: string[] };
   /** Makes the store read like a snapshot. The reply comes when that is durable. */
   restore: {
-    request: { snapshot: Uint8Array; keepsNew: boolean; fromOtherStore: boolean; began: string[] };
+    request: {
+      snapshot: Uint8Array;
+      keepsNew: boolean;
+      fromOtherStore: boolean;
+      began: string[];
+      histories?: readonly RecordedFields[];
+    };
     reply: RestoreOutcome & { revision: number };
   };
   /** Stores a chunk of a file. The reply is its hash. Like the next four, it may be repeated. */
@@ -319,8 +354,10 @@ const CALLS = {
     kind: 'read',
     scope: ofQuery,
     holdsWrites: (query) => isNoView(query) && query.columns.length === 0 && !/count|groups/.test(query.select),
-    needsNoLoad: (query) => !query.isDeclared,
+    needsNoLoad: (query) => !query.isDeclared && !hasLocalConditions(query),
   },
+  texts: { kind: 'control' },
+  mark: { kind: 'read', scope: everything },
   unsent: { kind: 'read', scope: ofCollection },
   // An open document is like a view.
   document: { kind: 'read', scope: ofRow, holdsWrites: ({ known }) => known.length === 0 },

@@ -7,6 +7,12 @@ export function rowRequest(collection: string, id: string): RowQueryRequest {
   return { collection, columns: [], from, until: `${from}\0`, reverse: false, limit: 1, select: 'rows' };
 }
 
+/** Returns the filter of the rows that pass all of some filters. */
+export function allOf(...filters: (RowFilter | undefined)[]): RowFilter {
+  // An index serves only the conditions of the outermost list.
+  return { all: filters.flatMap((filter) => (filter && 'all' in filter ? filter.all : (filter ?? []))) };
+}
+
 /** Returns the filter of the rows with these different ids. */
 function idFilter(ids: Iterable<string>): RowFilter {
   const ranges = Array.from(ids, idKey)

@@ -14,6 +14,7 @@ import type { AccountOption } from '../../data/options.js';
 import type { Schema } from '../../data/values/schema-types.js';
 import { Documents } from '../../documents/documents.js';
 import { Files } from '../../files/files.js';
+import type { RecordedFields } from '../../gossipstore.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Simulation } from '../../hosts/requests/host.js';
 import { toStatus } from '../../hosts/requests/status.js';
@@ -47,6 +48,10 @@ export function assemble(
   const { host, shared, state, place, unstoredEdits } = acquired;
   const { scheduler } = host;
   const definition = (schema ?? {}) as SchemaDefinition;
+  const histories = [...(definition.collections ?? [])].flatMap(([name, { history }]): RecordedFields[] =>
+    history ? [[name, history.fields, history.ttl]] : [],
+  );
+  if (histories.length > 0) scheduler.histories = histories;
   const { limits, me } = state.opened;
   const environment = simulation?.environment ?? SYSTEM;
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));

@@ -442,6 +442,16 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
+   * Returns a short text that stands for all changes which this device has now, for `changedSince`
+   * of a query. It is valid in all tabs and visits of this device, for as long as that keeps the
+   * store. So keep it in `localStorage`, and not in the store.
+   */
+  mark(): Promise<string> {
+    this.internals.pending.flush();
+    return this.internals.scheduler.call({ call: 'mark' });
+  }
+
+  /**
    * Merges a backup, as if a peer had sent it: entries that were deleted here after the export stay
    * deleted. In a new store, that makes a copy. Rejects with `InvalidFile` if it is damaged.
    * Progress counts the bytes of files, and `signal` ends it only until they are added. This tab

@@ -74,7 +74,11 @@ async function reverseEntry(
   };
   const outcomes: Outcome[] = [];
   for (let last = actions.at(-1); last; last = actions.at(-1)) {
-    const undo = lastRecords(actions);
+    // The entries of a history take a part of the transaction.
+    const undo = lastRecords(
+      actions,
+      store.scheduler.histories ? TRANSACTION_RECORD_BYTES_MAX / 4 : TRANSACTION_RECORD_BYTES_MAX,
+    );
     const outcome = await ('merge' in last ? last.reverse() : send({ operations: [{ undo }] }));
     actions.length -= undo.length || 1;
     onReversed(outcome);
@@ -102,13 +106,13 @@ async function reverseEntry(
 }
 
 /** Returns the undo records at the end of some actions, as many as one transaction takes. */
-function lastRecords(actions: readonly Action[]): Uint8Array[] {
+function lastRecords(actions: readonly Action[], bytesMax: number): Uint8Array[] {
   const records: Uint8Array[] = [];
   let bytes = 0;
   for (let at = actions.length - 1; at >= 0; at -= 1) {
     const action = actions[at] as Action;
     bytes += action.byteLength;
-    if ('merge' in action || (records.length > 0 && bytes > TRANSACTION_RECORD_BYTES_MAX)) break;
+    if ('merge' in action || (records.length > 0 && bytes > bytesMax)) break;
     records.push(action);
   }
   return records.reverse();

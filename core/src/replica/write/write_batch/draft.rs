@@ -163,7 +163,7 @@ pub(super) struct Draft {
     pub(super) is_restored: bool,
     /// The timestamp of new entries: that of the transaction, unless the row or key has later
     /// entries. So a new value wins over its siblings, whichever clock has dated those.
-    hlc: Hlc,
+    pub(super) hlc: Hlc,
     /// How many entries the operations have added.
     added: u64,
 }

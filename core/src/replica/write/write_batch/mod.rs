@@ -13,6 +13,7 @@ mod draft;
 mod field_change;
 mod field_write;
 mod form_write;
+mod history;
 mod item_run;
 mod key_undo;
 mod key_write;
@@ -33,6 +34,7 @@ pub use causal_view::CausalView;
 pub(super) use clear::Clearing;
 pub(super) use draft::{Writer, later_than, unwritten_entry};
 pub use field_change::{FieldChange, FieldOperation, Seen};
+pub use history::History;
 pub use key_write::Write;
 pub(super) use plan::{Plan, PlannedEvent};
 pub(super) use planner::Planner;
@@ -66,6 +68,8 @@ pub struct WriteBatch {
     pub is_undoable: bool,
     /// Whether the membership log allows pruning. If not, the batch writes rows of version 2.
     pub may_prune: bool,
+    /// The fields whose changes get an entry in the history of their collection.
+    pub histories: Vec<History>,
     /// When the caller made the writes, if that was before the command arrived.
     pub time: Option<Timestamp>,
     /// The values of [`Self::evicted_values`], as far as they could be read. Without them, a write

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{FieldChange, FieldOperation, Operation, RowAction, WriteBatch, undo_record};
+use super::{FieldChange, FieldOperation, History, Operation, RowAction, WriteBatch, item_run, undo_record};
 use crate::{
     causality::{Entry, Succession, ValueRef},
     id::Dot,
@@ -26,8 +26,14 @@ impl WriteBatch {
     /// others, because they may be evicted while it waits.
     pub fn evicted_values(&mut self, store: &Store) -> Vec<ValueRef> {
         let mut needed = Needed::default();
-        for operation in &self.operations {
+        let mut rest = &self.operations[..];
+        while let Some(operation) = rest.first() {
+            // The operations of a run need the same values.
+            rest = &rest[item_run::join(rest).map_or(1, |(_, count)| count)..];
             needed.add(operation.without_expiry(), self.is_undoable, store);
+            if !self.histories.is_empty() {
+                needed.add_recorded(operation.without_expiry(), &self.histories, store);
+            }
         }
         let mut entries = needed.for_planning;
         // A record beyond the limit is not made, so its values need not take memory either.
@@ -101,6 +107,31 @@ impl Needed {
                         self.for_planning
                             .extend(containers.map(|entry| (entry.dot, entry.clone())));
                     }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds the heads and the fields with a history, of the rows that an operation may change.
+    fn add_recorded(&mut self, operation: &Operation, histories: &[History], store: &Store) {
+        let mut add_row = |row: &RowKey| {
+            let Some(history) = History::of(histories, row) else {
+                return;
+            };
+            for entry in rows::entries_of(store, row) {
+                let field = row.field_of(&entry.key);
+                if field.is_none_or(|field| field.is_empty() || history.fields.iter().any(|other| other == field)) {
+                    self.for_planning.insert(entry.dot, entry);
+                }
+            }
+        };
+        match operation {
+            Operation::Row(row, RowAction::Update(_) | RowAction::Upsert(_)) => add_row(row),
+            Operation::Rewrite(key, ..) | Operation::RewritePart(key, ..) => RowKey::of(key).iter().for_each(add_row),
+            Operation::Undo(records) => {
+                for record in records.iter().filter_map(|record| undo_record::decode(record).ok()) {
+                    record.rows.keys().for_each(&mut add_row);
                 }
             }
             _ => {}

@@ -25,7 +25,7 @@ pub(in crate::replica) struct Plan {
     pub(in crate::replica) events: VecDeque<PlannedEvent>,
     pub(in crate::replica) outcome: Outcome,
     /// The removed entries of rows that no event names yet. Few events remove all of them.
-    deleted: Vec<Dot>,
+    pub(super) deleted: Vec<Dot>,
     /// The successors and notes that are written as far as the transaction has room.
     optional: Vec<Entry>,
     /// The timestamp of the transaction, if its entries depend on it.

@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use super::{
     CommandError, Expected, Kept, Operation, WriteBatch, copies,
     draft::{Draft, Writer},
-    item_run, key_undo, key_write,
+    history, item_run, key_undo, key_write,
     plan::Plan,
     pruning, rewrite, row_write, undo,
     undo_record::{self, Record, Recorder},
@@ -128,6 +128,14 @@ impl Planner {
                 }
                 self.applied += 1;
             } else if let Some(mut draft) = self.drafts.list.pop_front() {
+                let recorder = history::Recorder {
+                    histories: &self.batch.histories,
+                    store,
+                    author,
+                    values: &self.drafts.values,
+                    ttl_start: self.drafts.ttl_start,
+                };
+                recorder.record(&draft, &mut self.plan)?;
                 let mut pruned = pruning::finish(&mut draft, writer.may_prune, self.plan.prunes_in_passing());
                 if self.batch.is_undoable {
                     self.undo_record.add(&draft, &pruned.dead, store);

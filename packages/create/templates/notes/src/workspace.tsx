@@ -59,6 +59,7 @@ export function Workspace({ account }: { account: Account }) {
           <Search />
           <input
             type="search"
+            maxLength={200}
             aria-label="Search all notes"
             placeholder="Search"
             value={query}

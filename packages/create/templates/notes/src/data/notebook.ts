@@ -8,6 +8,7 @@ import * as z from 'zod/mini';
 const notes = defineCollection(z.object({ title: z.string(), isTrashed: z.boolean() }), {
   docs: { body: yjs },
   defaults: { title: '', isTrashed: false },
+  search: ['title', 'body'],
 });
 
 // With a row for each photo, two people can add photos at the same time.
@@ -23,6 +24,9 @@ export const canEdit = ({ access }: Status) => access === 'admin' || access === 
 
 export const notesOf = (notebook: Notebook, { isTrashed = false } = {}) =>
   notebook.collection('notes').view({ where: { isTrashed }, orderBy: '-updatedAt' });
+
+export const searchIn = (notebook: Notebook, search: string) =>
+  notebook.collection('notes').view({ search, where: { isTrashed: false }, orderBy: '-updatedAt', limit: 50 });
 
 export const photosOf = (notebook: Notebook, note: string) => notebook.collection('photos').view({ where: { note } });
 

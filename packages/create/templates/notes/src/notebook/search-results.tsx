@@ -1,35 +1,33 @@
-import { useText, useView } from '@gossipstore/core/react';
-import MiniSearch from 'minisearch';
-import { useMemo } from 'react';
-import { type Notebook, notesOf } from '../data/notebook';
+import { useView } from '@gossipstore/core/react';
+import { useRef } from 'react';
+import { type Note, type Notebook, searchIn } from '../data/notebook';
 import { Problem } from '../ui/problem';
 import { NoteCard } from './note-card';
 
-const RESULTS_MAX = 50;
-
 /** Searches the titles and texts of all notebooks, on this device. */
 export function SearchResults({ notebooks, query }: { notebooks: Notebook[]; query: string }) {
-  const lists = useView(notebooks.map((notebook) => notesOf(notebook)));
-  const all = lists.flatMap(({ data = [] }, index) => data.map((note) => ({ notebook: notebooks[index], note })));
-  const texts = useText(all.map(({ note }) => note.body));
-  const index = useMemo(() => {
-    const index = new MiniSearch({ fields: ['title', 'text'] });
-    index.addAll(all.map(({ note }, id) => ({ id, title: note.title, text: texts[id].data })));
-    return index;
-  }, [lists, texts]);
+  const views = notebooks.map((notebook) => searchIn(notebook, query));
+  const lists = useView(views);
+  const progress = useView(notebooks.map((notebook) => notebook.collection('notes').searchProgress));
+  const share = progress.find(({ data }) => data !== undefined)?.data;
+  const isLoading = lists.some(({ loading }) => loading);
 
-  const hits = index.search(query, { prefix: true, fuzzy: 0.2, combineWith: 'AND', boost: { title: 2 } });
-  const shown = hits.slice(0, RESULTS_MAX).map(({ id }) => all[id]);
-  const sources = [...lists, ...texts];
+  // The last results stay until the next ones are there.
+  const hits = useRef<{ notebook: Notebook; note: Note }[]>([]);
+  if (!isLoading)
+    hits.current = lists.flatMap(({ data = [] }, at) => data.map((note) => ({ notebook: notebooks[at], note })));
+  const shown = hits.current.toSorted((one, other) => other.note.updatedAt - one.note.updatedAt);
+  const more = views.some(({ hasMore }) => hasMore) ? 'More than ' : '';
   const summary =
-    hits.length > 0 ? `${hits.length} found in all notebooks` : 'Nothing found. Try fewer or other words.';
+    shown.length > 0 ? `${more}${shown.length} found in all notebooks` : 'Nothing found. Try fewer or other words.';
+  const waiting = share === undefined ? 'Searching…' : `Reading the notes: ${Math.round(100 * share)} %`;
   return (
     <>
       <h2>Search</h2>
       <p className="status" role="status">
-        {sources.some(({ loading }) => loading) ? 'Searching…' : summary}
+        {isLoading ? waiting : summary}
       </p>
-      <Problem error={sources.find(({ error }) => error)?.error} />
+      <Problem error={lists.find(({ error }) => error)?.error} />
       <ul aria-label="Results">
         {shown.map((hit) => (
           <NoteCard key={hit.notebook.id + hit.note.id} {...hit} />
