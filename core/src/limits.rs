@@ -45,3 +45,7 @@ pub const EXPIRY_MAX: Timestamp = Timestamp(1 << 48);
 /// The most bytes of values in the undo record of one batch. They have to be in memory at once,
 /// whatever the size of the cache. Two rows of the largest size fit.
 pub const UNDO_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+
+/// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
+/// own. It is then written once, and not again with every change of its page.
+pub const INLINE_BYTES_MAX: usize = 4 * 1024;

@@ -132,9 +132,9 @@ function markWasm(file) {
 }
 
 /**
- * Makes the bindings use the timers, sockets and folding of the package, and report traps. They get these
- * by a call and not by an import, because the debug engine is in another bundle. They refuse a
- * file without `mark`.
+ * Makes the bindings use the timers, sockets and folding of the package, and report traps. They get
+ * these by a call and not by an import, because the debug engine is in another bundle. They refuse
+ * a file without `mark`.
  */
 function adaptBindings({ bindings, types }, mark) {
   const [before, after, ...more] = readFileSync(bindings, 'utf8').split('wasm = instance.exports;');

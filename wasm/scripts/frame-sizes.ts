@@ -9,7 +9,9 @@ const SIZES = [48, 496, 4_080];
 const [GET_POINTER, SET_POINTER, ADD, SUBTRACT] = ['2300', '2400', '6a', '6b'];
 const [LOCAL_GET, LOCAL_TEE, CONSTANT] = ['20', '22', '41'];
 
-/** Returns the file with larger frames. It leaves a function alone that moves the stack otherwise. */
+/**
+ * Returns the file with larger frames. It leaves a function alone that moves the stack otherwise.
+ */
 export function withRoundedFrames(wasm: Uint8Array): Buffer {
   return withBodies(wasm, (body: Uint8Array) => {
     const { declaration, instructions } = parseBody(body);

@@ -32,7 +32,8 @@ function renumber(body: Uint8Array, parameters: number): Buffer {
   const numbers = new Map<number, number>();
   const declarations: Buffer[] = [];
   let next = parameters;
-  for (const [type, group] of Map.groupBy(locals, (one) => one.type)) {
+  for (const type of new Set(locals.map((one) => one.type))) {
+    const group = locals.filter((one) => one.type === type);
     const first = Math.max(next, FIRST_NUMBERS.get(type) ?? 0);
     for (const [at, { local }] of group.entries()) numbers.set(local, first + at);
     declarations.push(Buffer.from([...number(first + group.length - next), type]));

@@ -1,4 +1,5 @@
-// Reads, renames and replaces the functions of a wasm file (WebAssembly Core Specification, section 5).
+// Reads, renames and replaces the functions of a wasm file (WebAssembly Core Specification, section
+// 5).
 
 const HEADER_BYTES = 8;
 /** The kinds of sections. */

@@ -21,6 +21,7 @@ mod catch_up;
 mod convert;
 pub mod error;
 pub mod event;
+mod fold;
 #[cfg(target_arch = "wasm32")]
 pub mod indexed_db;
 pub mod invitation;

@@ -17,7 +17,7 @@ use tsify::Tsify;
 
 use crate::{
     convert::{Bytes, InputBytes},
-    wasm_store::search::FOLD,
+    fold::FOLD,
 };
 
 /// A selection of the rows of a collection. The position of a row is the sort keys of the columns,
@@ -88,9 +88,9 @@ struct FieldCondition {
 /// than an object for each. `wasm/ts/hosts/engine/row-page.ts` unpacks it.
 #[derive(Serialize, Tsify)]
 pub(crate) struct PackedRowPage {
-    /// Items that each end with U+0000. A row has its id, the length of its fields, its time, writer
-    /// and version, the number of its documents, and the field and version of each. An empty id
-    /// stands for the next of `others`. A group has the length of its value, and its count.
+    /// Items that each end with U+0000. A row has its id, the length of its fields, its time,
+    /// writer and version, the number of its documents, and the field and version of each. An empty
+    /// id stands for the next of `others`. A group has the length of its value, and its count.
     text: String,
     /// The fields of the rows, the values of the groups, or the selected values.
     bytes: Bytes,

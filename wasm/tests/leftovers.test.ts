@@ -178,9 +178,9 @@ it.each([
   await meet(ada, ben);
   const theirs = (await editor(ben)).text;
   for (let round = 0; round < 2; round += 1) {
-    mine.delete(...adas);
+    mine.delete(adas[0], adas[1]);
     mine.insert(0, 'Rice.');
-    theirs.delete(...bens);
+    theirs.delete(bens[0], bens[1]);
     theirs.insert(theirs.length, 'Milk.');
     await Promise.all([ada.restore(backup), ben.restore(backup)]);
     await meet(ada, ben);

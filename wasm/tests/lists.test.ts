@@ -29,7 +29,10 @@ async function tracker(options?: Parameters<typeof member>[0]) {
   return { store, issues };
 }
 
-/** Returns the queries of the rows that reach the engine during a call, and the rows that they return. */
+/**
+ * Returns the queries of the rows that reach the engine during a call, and the rows that they
+ * return.
+ */
 async function crossing(store: Pick<GossipStore, 'me'>, call: () => Promise<unknown>) {
   const engine = engineOf(store);
   const original = engine.call.bind(engine);
@@ -91,10 +94,8 @@ describe.each<[string, Query<Issue>['where'], (issue: Stored) => boolean]>([
     }
     const counted = await crossing(store, async () => {
       expect(await issues.count({ where })).toBe(expected.length);
-      const groups = Array.from(
-        Map.groupBy(expected, ({ state }) => state),
-        ([state, all]) => [state, all.length],
-      );
+      const counts = STATES.map((state) => [state, expected.filter((one) => one.state === state).length]);
+      const groups = counts.filter(([, count]) => count !== 0);
       expect([...(await issues.groups('state', { where }).ready)]).toEqual(groups.sort());
     });
     expect(counted.rows).toBe(0);
@@ -254,7 +255,7 @@ it('counts again only the views that a changed row may concern', async () => {
 
 it('reads the rows of updates by a function together, and lists conflicts without reading rows', async () => {
   const { store, issues } = await tracker();
-  const raise = ({ rank }: Issue) => ({ rank: rank + 1 });
+  const raise = ({ rank }: { rank: number }) => ({ rank: rank + 1 });
   expect((await crossing(store, () => issues.updateMany(ISSUES.map(({ id }) => [id, raise])))).queries).toBe(3);
   expect((await issues.get('i001'))?.rank).toBe(38);
   expect((await crossing(store, () => issues.conflicts())).rows).toBe(0);

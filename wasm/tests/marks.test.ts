@@ -36,7 +36,7 @@ it.each([
   const rows = store.collection('rows');
   await rows.insertMany(['a', 'b'].map((id) => ({ id, title: 'a', tags: new Set('a') })));
   const changedSince = await store.mark();
-  await rows.update('a', change);
+  await rows.update('a', change as never);
   await rows.update('b', { title: 'a' });
   expect(idsOf(await rows.find({ changedSince }))).toEqual(['a']);
 });

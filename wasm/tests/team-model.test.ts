@@ -82,7 +82,7 @@ it.for(seeds(SEEDS))(
       } else if (action === 'meet') {
         const other = dice.pick(devices.filter((other) => other !== one));
         await meet(one.store, other.store);
-        one.known = one.known.union(other.known);
+        one.known = new Set([...one.known, ...other.known]);
         other.known = new Set(one.known);
       }
       if (['insert', 'title', 'votes', 'type'].includes(action))
@@ -91,7 +91,7 @@ it.for(seeds(SEEDS))(
       await checkSearches(one, dice);
       const ids = idsOf(await rows.find());
       for (const [changedSince, seen] of one.marks) {
-        const changed = new Set(idsOf([...one.known.difference(seen)]));
+        const changed = new Set(idsOf([...one.known].filter((write) => !seen.has(write))));
         expect(idsOf(await rows.find({ changedSince }))).toEqual(ids.filter((id) => changed.has(id)));
       }
       if (!ids.includes(id)) continue;

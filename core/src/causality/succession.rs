@@ -91,7 +91,8 @@ pub(crate) struct SuccessorNames {
 impl SuccessorNames {
     const PLACES: usize = 64;
 
-    /// Returns whether the part of a key after its `s` is the one that [`Succession::key_for`] makes.
+    /// Returns whether the part of a key after its `s` is the one that [`Succession::key_for`]
+    /// makes.
     pub(crate) fn names(&mut self, name: &[u8], dot: Dot) -> bool {
         let Some((text, digits)) = name.split_first_chunk::<AUTHOR_CHARACTERS>() else {
             return false;

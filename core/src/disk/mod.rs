@@ -124,6 +124,7 @@ pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{BODIES_END, CHECKSUM_BYTES, JOURNAL_END, Outcome, PAGES_END, STATE_END, Transaction};
 pub use value_ref::{page_entries, values};
 
+pub use crate::limits::INLINE_BYTES_MAX;
 use crate::{cache::Limits, causality::StoredValue};
 
 /// How much is written at a time, and when the journal is truncated.
@@ -190,10 +191,6 @@ pub const FORMAT: u8 = 13;
 
 /// The first format of a release.
 const OLDEST_FORMAT: u8 = 12;
-
-/// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
-/// own. It is then written once, and not again with every change of its page.
-pub const INLINE_BYTES_MAX: usize = 4 * 1024;
 
 /// Returns whether a value is short enough to be stored inside a commit or page, but is not in
 /// memory. Such a value has no record of its own. So if a commit or page has only its hash, the

@@ -48,15 +48,15 @@ pub(crate) use lifetime::{expired_dots, take_expired};
 pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use queries::{
-    Column, Condition, DiskQuery, Filter, KeyRange, Page, Query, QueryPlanner, ReadAhead, Selection, StoredRows,
-    Unseen, range_of_type, write_sort_key,
+    Column, Condition, DiskQuery, Filter, KeyRange, Page, Query, QueryPlanner, ReadAhead, Search, Selection,
+    StoredRows, Unseen, range_of_type, write_sort_key,
 };
 pub(crate) use register::{
     Candidate, FILL, PIN, REMINDER, RENEWAL, Register, TRACE, holds, is_fill, is_inert, is_marker, is_of_pin, outranks,
 };
 pub(crate) use rest::{rest_of, stale_rests};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
-pub use search::{Fold, Search, SearchTexts, bucket_of_update};
+pub use search::{Fold, SearchTexts, bucket_of_update};
 pub(crate) use subtotal::{Subtotal, Total};
 pub(crate) use successors::{distinct_origins, fold};
 pub use sweep::Sweep;

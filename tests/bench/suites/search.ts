@@ -32,9 +32,9 @@ export async function measure(harness: Harness) {
     return result;
   };
   const building = await visit('insert', harness.scale(IDLE_MS, 0));
-  const visits = await harness.rounds('return visits', 3, [OURS, 'MiniSearch'], (name: string) =>
+  const visits = (await harness.rounds('return visits', 3, [OURS, 'MiniSearch'], (name: string) =>
     visit(name === OURS ? 'searchByEngine' : 'searchByIndex'),
-  );
+  )) as Record<string, Record<string, number[]>>;
   const { plain, recorded } = await visit('edit');
   const ofScan = visits.keys[OURS].map((ms: number, round: number) => ms / visits.scan[OURS][round]);
   return [

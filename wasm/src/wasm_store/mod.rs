@@ -8,7 +8,7 @@ mod members;
 mod pause;
 mod presences;
 mod reads;
-pub(crate) mod search;
+mod search;
 mod simulation;
 mod writes;
 

@@ -1,25 +1,12 @@
 //! Methods for the texts of searches, and for marks.
 
-use gossipstore_core::{
-    disk::LocalKind,
-    rows::{Fold, SearchTexts},
-};
+use gossipstore_core::{disk::LocalKind, rows::SearchTexts};
 use gossipstore_net::{StoreError, storage::Pending};
 use js_sys::{Array, Promise, Uint8Array};
 use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
-use crate::{error::Failure, promise::promise, write_request::row_key};
-
-/// It uses the tables of Unicode that each JavaScript engine has.
-pub(crate) const FOLD: Fold = Fold(fold_character);
-
-#[wasm_bindgen]
-extern "C" {
-    /// `wasm/ts/hosts/engine/fold.ts`, which the package hands to the bindings.
-    #[wasm_bindgen(js_name = foldCharacter)]
-    fn fold_character(character: char) -> String;
-}
+use crate::{error::Failure, fold::FOLD, promise::promise, write_request::row_key};
 
 #[wasm_bindgen]
 impl WasmStore {
@@ -70,7 +57,8 @@ impl WasmStore {
         })
     }
 
-    /// Returns the version vector: each author (16 bytes) and its last event (8, big-endian), sorted.
+    /// Returns the version vector: each author (16 bytes) and its last event (8, big-endian),
+    /// sorted.
     #[wasm_bindgen(js_name = packedVector)]
     pub fn packed_vector(&self) -> Result<Vec<u8>, Failure> {
         self.read(|replica| {

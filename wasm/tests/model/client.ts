@@ -120,10 +120,10 @@ export class Client {
         const value = row[field] ?? null;
         return typeof value === 'object' && value !== null ? [...(value as Set<unknown>)] : [value];
       });
-      const counts = Array.from(
-        Map.groupBy(values, (value) => value),
-        ([value, all]) => [value, all.length],
-      );
+      const counts = Array.from(new Set(values), (value) => [
+        value,
+        values.filter((other) => Object.is(other, value) || other === value).length,
+      ]);
       expectEqual(
         [...(await view.ready)],
         counts.sort(([a], [b]) => compare(a, b)),

@@ -315,7 +315,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
   /**
    * Returns a live view of the number of rows for each value of a field, in the order of `orderBy`.
    * A set or an array counts for each of its members, and a missing value for `null`. Like `total`,
-   * it follows this tab's writes when they resolve, and may include rows that do not fit the schema.
+   * it follows this tab's writes when they resolve, and may include rows that do not fit the
+   * schema.
    */
   groups<K extends keyof Queryable<T> & string>(
     field: K,

@@ -156,7 +156,9 @@ export class QueryPlan {
     ]);
   }
 
-  /** Whether the tab may leave out rows that the engine selects, so that the engine cannot count. */
+  /**
+   * Whether the tab may leave out rows that the engine selects, so that the engine cannot count.
+   */
   get isFiltered(): boolean {
     return this.filter !== undefined || this.after !== undefined;
   }

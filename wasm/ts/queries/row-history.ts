@@ -19,8 +19,8 @@ export type HistoryEntry<T> = {
      * The values before and after. `undefined` stands for a missing field. No validator has checked
      * them, and the bytes of a replaced file are not kept.
      */
-    readonly from: T[K] | undefined;
-    readonly to: T[K] | undefined;
+    readonly from: Row<T>[K & keyof Row<T>] | undefined;
+    readonly to: Row<T>[K & keyof Row<T>] | undefined;
     /** Set if the writer's device had lost the value before. */
     readonly isFromLost?: true;
     /** The member, and the time in milliseconds since 1970. */

@@ -1,4 +1,6 @@
-/** Chooses who sorts and skips the rows of a query, the engine or the tab, and reads their pages. */
+/**
+ * Chooses who sorts and skips the rows of a query, the engine or the tab, and reads their pages.
+ */
 import { CollatedPages, type ReadPage, type SortedPage } from './collated-pages.js';
 import type { QueryPlan } from './query.js';
 

@@ -1,5 +1,4 @@
 // Who has renamed, moved, tagged or deleted a card.
-import type { HistoryEntry } from '@gossipstore/core';
 import { useView } from '@gossipstore/core/react';
 import { useState } from 'react';
 import type { Card } from '../data/board.js';
@@ -43,7 +42,7 @@ function Entries({ id }: { id: string }) {
 }
 
 /** No validator has checked the values of an entry. */
-function describe({ field, from, to }: HistoryEntry<Card>): string {
+function describe({ field, from, to }: { field: string; from: unknown; to: unknown }): string {
   if (field === 'title') return `named it “${String(to).slice(0, TITLE_CHARS_MAX)}”`;
   if (field === 'deletedBy') return to ? 'deleted it' : 'restored it';
   if (field === 'place') return `${from ? 'moved' : 'added'} it to ${DAYS[dayOf(String(to))] ?? 'another day'}`;

@@ -1,13 +1,13 @@
 //! The conditions of a query. `wasm/ts/queries/condition.ts` tests them in the same way, and
 //! `wasm/tests/vectors/conditions.json` checks both.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 
 use super::{Column, write_sort_key};
 use crate::{
-    causality::Value,
+    causality::{Key, Value},
     id::{Dot, MemberId},
-    rows::{Search, cbor},
+    rows::{Fold, cbor},
 };
 
 /// The first sort key or position of a range, and the first one after it.
@@ -28,6 +28,19 @@ pub enum Filter {
     Search(Search),
     /// Those with an entry that an earlier state lacked.
     Changed(Unseen),
+}
+
+/// The rows in which each of some words occurs, in any of some fields.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Search {
+    /// The words, with white space between them.
+    pub words: String,
+    /// The fields that may hold strings, also in a set or an array.
+    pub strings: Vec<Column>,
+    /// The fields that hold documents.
+    pub documents: Vec<Key>,
+    /// The folding of words and texts.
+    pub fold: Fold,
 }
 
 /// The entries that a version vector does not cover.

@@ -1,8 +1,7 @@
 //! Finds the wanted fields in the maps of many heads, which mostly have the same names.
 
-use alloc::vec::Vec;
+use alloc::{borrow::Cow, vec::Vec};
 
-use super::projection::Projected;
 use crate::rows::{cbor, is_name};
 
 /// The most names that are kept beyond the number that a head has, and in all. A head may have to
@@ -32,7 +31,7 @@ impl<'a> HeadReader<'a> {
     pub(super) fn read(
         &mut self,
         map: &'a [u8],
-        values: &mut [Projected<'a>],
+        values: &mut [Cow<'a, [u8]>],
         index_of: &dyn Fn(&[u8]) -> Option<usize>,
     ) -> Option<()> {
         let (cbor::MAP, count, mut rest) = cbor::head(map)? else {

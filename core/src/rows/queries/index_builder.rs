@@ -65,8 +65,8 @@ impl IndexBuilder {
         self.unread.as_deref().is_none_or(|unread| key < unread)
     }
 
-    /// Does one step, and returns the maps after the last. If values are pending it changes nothing,
-    /// so that the next call needs the same values.
+    /// Does one step, and returns the maps after the last. If values are pending it changes
+    /// nothing, so that the next call needs the same values.
     pub(super) fn step(
         &mut self,
         store: StoredRows<'_>,

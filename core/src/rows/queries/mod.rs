@@ -30,7 +30,7 @@ mod tally;
 mod walk;
 
 pub use disk_query::DiskQuery;
-pub use filter::{Condition, Filter, KeyRange, Unseen};
+pub use filter::{Condition, Filter, KeyRange, Search, Unseen};
 pub use planner::QueryPlanner;
 pub use query::{Column, Page, Query, Selection};
 pub use read_ahead::{ReadAhead, StoredRows};

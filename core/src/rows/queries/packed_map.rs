@@ -380,7 +380,8 @@ mod tests {
             }
             if step % 20 == 0 {
                 let until = random_key(&mut random);
-                let expected = model.clone().into_iter().filter(|(at, _)| key <= *at && *at < until);
+                let expected =
+                    Vec::from_iter(model.clone().into_iter().filter(|(at, _)| key <= *at && *at < until)).into_iter();
                 assert!(map.range(&key, &until).rev().eq(expected.clone().rev()));
                 assert!(key > until || map.count(&key, &until) == expected.count());
                 assert_eq!(

@@ -22,7 +22,8 @@ const QUERY_WORK: usize = 16;
 /// An index that is not declared, or a scan, is dropped for another if it was not used for so long.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The most indexes, scans and debts, each. An index takes about 40 bytes for a row with a short id.
+/// The most indexes, scans and debts, each. An index takes about 40 bytes for a row with a short
+/// id.
 const CACHED_MAX: usize = 64;
 
 /// A scan that keeps more rows than this of each segment is dropped after its answer.
@@ -58,8 +59,9 @@ struct Cached<T> {
 }
 
 impl QueryPlanner {
-    /// Answers a query. Returns `None` if values or pages are pending, if it needs another step, or if there
-    /// is no room for its state yet. Then call it again, after other tasks have had their turn.
+    /// Answers a query. Returns `None` if values or pages are pending, if it needs another step, or
+    /// if there is no room for its state yet. Then call it again, after other tasks have had their
+    /// turn.
     pub fn query(
         &mut self,
         store: StoredRows<'_>,
@@ -161,7 +163,8 @@ impl<T> Cache<T> {
         self.0.iter().rposition(|cached| is_wanted(&cached.item))
     }
 
-    /// Marks the item that was found as used, or adds a new one. Returns `None` if there is no room.
+    /// Marks the item that was found as used, or adds a new one. Returns `None` if there is no
+    /// room.
     ///
     /// One that a query waits for is not dropped: with more queries than room, each would otherwise
     /// drop the work of another, for ever.

@@ -2,11 +2,11 @@
 
 use alloc::{string::String, vec::Vec};
 
-use super::{Filter, KeyRange, filter::everything};
+use super::{Filter, KeyRange, Search, filter::everything};
 use crate::{
     causality::{Entry, Key, Value},
     limits::KEY_BYTES_MAX,
-    rows::{Row, RowKey, Search, Unreadable, ValueSource, collection_prefix, entries::load, stored_size},
+    rows::{Row, RowKey, Unreadable, ValueSource, collection_prefix, entries::load, stored_size},
 };
 
 /// The most rows and about the most bytes in a page. A caller decodes one in some milliseconds.
@@ -86,8 +86,8 @@ pub struct Page {
     /// For [`Selection::Values`], a CBOR array: for each row its id, and then its values. A value
     /// that is no text is a byte string with its encoding.
     pub values: Vec<u8>,
-    /// How many of the searched documents lack their texts. Unless it is 0, the page is void: supply
-    /// [them](crate::rows::SearchTexts::missing), and ask again.
+    /// How many of the searched documents lack their texts. Unless it is 0, the page is void:
+    /// supply [them](crate::rows::SearchTexts::missing), and ask again.
     pub missing_texts: usize,
 }
 

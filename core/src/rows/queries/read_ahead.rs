@@ -8,7 +8,7 @@ use core::{cell::OnceCell, ops::Deref};
 use super::row_walk::{LentRow, RowWalk};
 use crate::{
     causality::{Entry, LentEntry},
-    disk::INLINE_BYTES_MAX,
+    limits::INLINE_BYTES_MAX,
     rows::{SearchTexts, rank_order},
     store::{Scan, Store},
 };
@@ -112,7 +112,8 @@ impl<'a> StoredRows<'a> {
         Self { ahead: None, ..self }
     }
 
-    /// Returns whether a step has to end before this row, and then asks for the pages up to `until`.
+    /// Returns whether a step has to end before this row, and then asks for the pages up to
+    /// `until`.
     #[inline(always)]
     pub(super) fn wants_pages(self, row: LentRow<'_, '_>, until: &str) -> bool {
         let is_in_page =

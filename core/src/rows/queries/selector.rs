@@ -55,7 +55,10 @@ impl<'a> Selector<'a> {
         selector.selected = Slot::all(selected, &mut selector.projection);
         if let Some((search, texts)) = query.search().zip(texts) {
             let strings = Slot::all(&search.strings, &mut selector.projection);
-            selector.search = Some((Matcher::new(search, texts), strings));
+            selector.search = Some((
+                Matcher::new(&search.words, &search.documents, search.fold, texts),
+                strings,
+            ));
         }
         selector
     }

@@ -25,7 +25,8 @@ impl Folder {
                 && let word = u64::from_le_bytes(*word)
                 && word & (0x80 * ONES) == 0
             {
-                // The highest bit of a byte is set from `A` on in one sum, and after `Z` in the other.
+                // The highest bit of a byte is set from `A` on in one sum, and after `Z` in the
+                // other.
                 let capitals = (word + 0x3f * ONES) & !(word + 0x25 * ONES) & (0x80 * ONES);
                 out.extend_from_slice(&(word | capitals >> 2).to_le_bytes());
                 text = rest;

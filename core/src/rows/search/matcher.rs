@@ -1,30 +1,16 @@
 //! Tests whether a row has all words of a search.
 
-use alloc::{string::String, vec::Vec};
+use alloc::vec::Vec;
 
 use memchr::memmem::Finder;
 
 use super::{Fold, SearchTexts, texts::name_of};
-use crate::{
-    causality::Key,
-    rows::{Column, cbor},
-};
-
-/// The rows in which each of some words occurs, in any of some fields.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Search {
-    /// The words, with white space between them.
-    pub words: String,
-    /// The fields that may hold strings, also in a set or an array.
-    pub strings: Vec<Column>,
-    /// The fields that hold documents.
-    pub documents: Vec<Key>,
-    /// The folding of words and texts.
-    pub fold: Fold,
-}
+use crate::{causality::Key, rows::cbor};
 
 pub(in crate::rows) struct Matcher<'a> {
-    search: &'a Search,
+    /// The fields that hold documents.
+    fields: &'a [Key],
+    fold: Fold,
     texts: &'a SearchTexts,
     words: Vec<Finder<'static>>,
     /// The folded strings of the row.
@@ -35,12 +21,13 @@ pub(in crate::rows) struct Matcher<'a> {
 }
 
 impl<'a> Matcher<'a> {
-    pub(in crate::rows) fn new(search: &'a Search, texts: &'a SearchTexts) -> Self {
+    pub(in crate::rows) fn new(words: &str, fields: &'a [Key], fold: Fold, texts: &'a SearchTexts) -> Self {
         let mut folded = Vec::new();
-        texts.fold(search.words.as_bytes(), search.fold, &mut folded);
+        texts.fold(words.as_bytes(), fold, &mut folded);
         let words = folded.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
         Self {
-            search,
+            fields,
+            fold,
             texts,
             words: words.map(|word| Finder::new(word).into_owned()).collect(),
             strings: Vec::new(),
@@ -54,7 +41,7 @@ impl<'a> Matcher<'a> {
         self.strings.clear();
         let mut append = |value: &[u8]| {
             let text = cbor::text_bytes(value).unwrap_or_default();
-            self.texts.fold(text, self.search.fold, &mut self.strings);
+            self.texts.fold(text, self.fold, &mut self.strings);
             self.strings.push(b'\n');
         };
         for value in values {
@@ -64,7 +51,7 @@ impl<'a> Matcher<'a> {
             }
         }
         self.documents.clear();
-        for field in &self.search.documents {
+        for field in self.fields {
             self.documents.push(self.texts.get(name_of(head, field)));
         }
         self.words.iter().all(|word| {

@@ -9,5 +9,4 @@ mod texts;
 
 pub use folding::Fold;
 pub(super) use matcher::Matcher;
-pub use matcher::Search;
 pub use texts::{SearchTexts, bucket_of_update};

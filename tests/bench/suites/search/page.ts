@@ -42,7 +42,7 @@ export async function insert() {
     doc.getText().insert(0, body);
     return { title, body: doc as never };
   };
-  await store.collection('issues').insertMany((await readIssues()).values().map(toRow), { undoable: false });
+  await store.collection('issues').insertMany((await readIssues()).map(toRow), { undoable: false });
   return timeOf(() => store.collection('issues').count({ search: WORDS }));
 }
 

@@ -7,7 +7,9 @@
 const IGNORED =
   /(?![\u3099\u309a])[\p{Script=Inherited}\p{Default_Ignorable_Code_Point}\u0591-\u05bd\u05bf\u05c1\u05c2\u05c7\u0640]/gu;
 
-/** Letters that Unicode does not decompose, and the marks that phones type in place of plain ones. */
+/**
+ * Letters that Unicode does not decompose, and the marks that phones type in place of plain ones.
+ */
 const PLAIN: Readonly<Record<string, string>> = {
   ø: 'o',
   ł: 'l',
