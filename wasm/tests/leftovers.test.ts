@@ -177,7 +177,7 @@ it.each([
   const backup = await ada.export();
   await meet(ada, ben);
   const theirs = (await editor(ben)).text;
-  for (let round = 0; round < 2; round += 1) {
+  for (let round = 0; round < 6; round += 1) {
     mine.delete(adas[0], adas[1]);
     mine.insert(0, 'Rice.');
     theirs.delete(bens[0], bens[1]);

@@ -41,6 +41,7 @@ const HASHES: Record<number, string> = {
   44: '7917d212683e8246',
   45: 'd3563f8f6dac46bd',
   46: '4c82c4fa7b8580c7',
+  47: '48dbde4431e4f600',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

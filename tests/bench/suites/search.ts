@@ -34,9 +34,9 @@ export async function measure(harness: Harness) {
   const building = await visit('insert', harness.scale(IDLE_MS, 0));
   const visits = (await harness.rounds('return visits', 3, [OURS, 'MiniSearch'], (name: string) =>
     visit(name === OURS ? 'searchByEngine' : 'searchByIndex'),
-  )) as Record<string, Record<string, number[]>>;
+  )) as Record<'first' | 'keys' | 'scan' | 'longestTask', Record<typeof OURS, number[]>>;
   const { plain, recorded } = await visit('edit');
-  const ofScan = visits.keys[OURS].map((ms: number, round: number) => ms / visits.scan[OURS][round]);
+  const ofScan = visits.keys[OURS].map((ms: number, round: number) => ms / (visits.scan[OURS][round] as number));
   return [
     lower('first search of a return visit', 'ms', visits.first, { rival: 'MiniSearch' }),
     lower('each further key', 'ms', visits.keys, undefined),

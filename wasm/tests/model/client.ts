@@ -116,7 +116,11 @@ export class Client {
       expectEqual(view.hasMore, all.length > offset + limit, `\`hasMore\` of ${what}`);
     }
     for (const { query, field, view } of this.#groups) {
+      // The model does not know whether a set without items is missing, and so counts for `null`.
+      const untagged = await this.rows.find({ filter: ({ tags }) => tags === undefined });
       const values = model.find({ ...query, matches: query.matchesWhere }).flatMap((row) => {
+        if (field === 'tags' && ((row.tags as Set<unknown> | undefined)?.size ?? 0) === 0)
+          return untagged.some(({ id }) => id === row.id) ? [null] : [];
         const value = row[field] ?? null;
         return typeof value === 'object' && value !== null ? [...(value as Set<unknown>)] : [value];
       });

@@ -30,13 +30,13 @@ export function itemsOf(
   if (isPlainObject(value) && values.every(isPlainObject)) {
     const changed = new Set(bases.flatMap((base) => changedProperties(base, value)));
     const properties = Object.fromEntries(Array.from(changed, (name) => [name, own(whole as Fields, name)]));
-    const rest = Object.entries(value).filter(([name, property]) => !changed.has(name) && !asFile(property));
+    const rest = Object.entries(value).filter(([name, property]) => !changed.has(name) && isItem(property));
     const start = isMissing ? Object.fromEntries(rest) : undefined;
     const stored = (bases.at(-1)?.stored ?? start ?? {}) as Fields;
     // As above: it is written as a fill.
     const isFill = (name: string) => isGuessed && own(value, name) === 0 && own(stored, name) === undefined;
     const base = Object.fromEntries([
-      ...Object.entries(stored).filter(([, property]) => property !== undefined && !asFile(property)),
+      ...Object.entries(stored).filter(([, property]) => isItem(property)),
       ...[...changed].filter(isFill).map((name) => [name, undefined]),
     ]);
     return { operators: [new FieldOperator('assign', properties)], start, base };
@@ -70,6 +70,10 @@ export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[
   }
   // Beside a stored value of another type, the engine goes by the form's base.
   return own(fields, name) !== undefined || takesItems(present, edits[0] as Edit) ? edits : [edit];
+}
+
+function isItem(property: unknown): boolean {
+  return property !== undefined && !asFile(property);
 }
 
 function emptyLike(value: unknown): unknown {

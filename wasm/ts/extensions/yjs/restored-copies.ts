@@ -1,6 +1,6 @@
 /**
  * A restore brings deleted content back as a copy. If several restores have copied the same
- * content, only the copy with the highest client id counts (PROTOCOL.md, "Documents").
+ * content, only one copy counts (PROTOCOL.md, "Documents").
  */
 import {
   type AbstractType,
@@ -17,13 +17,14 @@ import {
   Map as YMap,
 } from 'yjs';
 import { holdsText } from './shared-types.js';
-import { add, merge, overlaps, type Spans } from './spans.js';
+import { add, merge, overlaps, type Span, type Spans } from './spans.js';
 
 /** Yjs draws client ids below this. Each generation of restores has a range of that size above. */
 const CLIENTS = 2 ** 32;
 
 /** Consecutive clocks of a restore, and the first of those that they are a copy of. */
 interface Copy {
+  readonly client: number;
   readonly clock: number;
   length: number;
   readonly original: ID;
@@ -40,15 +41,21 @@ export function dropRepeatedCopies(transaction: Transaction): void {
   const { store } = transaction.doc;
   const restores = [...store.clients.keys()].filter((client) => client >= CLIENTS).sort((a, b) => b - a);
   if (restores.every((client) => transaction.beforeState.get(client) === getState(store, client))) return;
+  const generationOf = (client: number) => Math.floor(client / CLIENTS);
   let copied: Spans = new Map();
-  for (const client of restores) {
-    const copies = copiesIn(store.clients.get(client) ?? []);
+  for (const generation of new Set(restores.map(generationOf))) {
+    const clients = restores.filter((client) => generationOf(client) === generation);
+    const copies = clients.flatMap((client) => copiesIn(store.clients.get(client) ?? []));
+    // The copy that begins first counts. It stands further left, so the text keeps its order.
+    copies.sort((a, b) => a.original.clock - b.original.clock || b.length - a.length);
     const originals: Spans = new Map();
-    for (const { clock, length, original } of copies) {
+    for (const { client, clock, length, original } of copies) {
+      const span: Span = [original.clock, original.clock + length];
       const offset = clock - original.clock;
-      for (const [start, end] of overlaps([original.clock, original.clock + length], copied.get(original.client)))
-        dropRange(transaction, client, start + offset, end + offset);
-      add(originals, original.client, original.clock, original.clock + length);
+      for (const earlier of [copied, originals])
+        for (const [start, end] of overlaps(span, earlier.get(original.client)))
+          dropRange(transaction, client, start + offset, end + offset);
+      add(originals, original.client, ...span);
     }
     copied = merge([copied, originals]);
   }
@@ -63,7 +70,7 @@ function copiesIn(structs: readonly (Item | GC)[]): Copy[] {
     const { client, clock } = struct.rightOrigin;
     const isContinued = last?.original.client === client && last.original.clock === clock;
     if (isContinued) last.length += struct.length;
-    else copies.push({ clock: struct.id.clock, length: struct.length, original: struct.rightOrigin });
+    else copies.push({ ...struct.id, length: struct.length, original: struct.rightOrigin });
   }
   return copies;
 }

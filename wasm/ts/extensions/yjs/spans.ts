@@ -1,7 +1,7 @@
 /** Sets of clocks of Yjs clients. */
 
 /** Clocks of one Yjs client: the first, and the one after the last. */
-type Span = [start: number, end: number];
+export type Span = [start: number, end: number];
 export type Spans = Map<number, Span[]>;
 
 /** Appends a span, or extends the last one if the new one begins inside it or at its end. */
