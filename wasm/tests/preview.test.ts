@@ -118,8 +118,8 @@ it('is kept with a view for each of many cards and a key that expires, until a s
     await using store = await open(directory);
     await cardsOf(store).view(QUERY).ready;
     await Promise.all(Array.from({ length: 100 }, (_, card) => commentsOf(store, card)));
-    // Closing stores only pages that it can read at once. So this loads them, as a pause would.
-    await cardsOf(store).find({ ...QUERY, limit: 100 });
+    // Closing stores only pages that it can read at once. Repeated queries build the index.
+    for (const limit of [100, 101, 102, 103]) await cardsOf(store).find({ ...QUERY, limit });
     await store.set('draft', 'x', { ttl: DAY });
     await cardsOf(store).insert({ likes: 1e6 }, { ttl: 3 * DAY });
   }

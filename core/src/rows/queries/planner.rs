@@ -82,15 +82,7 @@ impl QueryPlanner {
             Some(_) => {
                 !has_scan || plan.is_exact && query.offset == 0 && !matches!(query.selection, Selection::Groups(_))
             }
-            // A scan of this very query mostly answers at once, and an index would take steps.
-            None => {
-                let scans = if has_scan {
-                    2 * SCANS_BEFORE_INDEX
-                } else {
-                    SCANS_BEFORE_INDEX
-                };
-                query.is_declared || owed > 0 && owed >= scans * store.totals().row_keys
-            }
+            None => query.is_declared || owed > 0 && owed >= SCANS_BEFORE_INDEX * store.totals().row_keys,
         };
         if !uses_index {
             let mut work = owed + if has_scan { 0 } else { QUERY_WORK };

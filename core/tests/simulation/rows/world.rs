@@ -105,7 +105,8 @@ impl World {
                 .iter()
                 .any(|device| device.read(id) != world.devices[0].read(id))
             {
-                return Err("the replicas differ".into());
+                let rows = Vec::from_iter(world.devices.iter().map(|device| device.read(id)));
+                return Err(format!("the replicas differ: {rows:?}"));
             }
             world.devices[0]
                 .execute(rows::delete(id), true)
@@ -149,11 +150,17 @@ impl World {
         }
     }
 
+    /// Lets the devices meet until all have the same events. A meeting can cause a pruning event.
     pub(super) fn settle(&mut self) {
         let (first, others) = self.devices.split_first_mut().expect("there are devices");
-        for _ in 0..2 {
+        for round in 0..6 {
             others.iter_mut().for_each(|other| first.meet(other));
+            let vector = first.driver.replica.vector();
+            if round > 0 && others.iter().all(|other| other.driver.replica.vector() == vector) {
+                return;
+            }
         }
+        panic!("the devices keep writing events");
     }
 
     fn visible(&self, at: usize) -> impl Iterator<Item = &(usize, Call)> {

@@ -87,6 +87,15 @@ test('a rename beside a like or a move gives no conflict, and is news @gate', as
   }
   await expect(ada.root).toContainText('Cleo changed 3 cards.');
   await expect(ada.root.locator('.card.news')).toHaveCount(3);
+  await ada.page.reload();
+  await expect(ada.root.locator('.card.news')).toHaveCount(3);
+  await ada.button('Dinner with fado').click();
+  await ada.openCard.getByText('History').click();
+  await expect(ada.openCard.locator('.history li')).toContainText([
+    'Cleo moved it to Sunday',
+    'You named it “Dinner with fado”',
+  ]);
+  await ada.button('Done').click();
   await ada.button('Got it').click();
   await expect(ada.root.locator('.card.news')).toHaveCount(0);
 });
