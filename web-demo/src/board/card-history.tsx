@@ -13,7 +13,7 @@ const ENTRIES_MAX = 200;
 export function CardHistory({ card }: { card: Card }) {
   const [isOpen, setOpen] = useState(false);
   return (
-    <details className="history" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+    <details className="card-history" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>History</summary>
       {isOpen && <Entries id={card.id} />}
     </details>

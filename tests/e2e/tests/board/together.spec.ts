@@ -91,7 +91,7 @@ test('a rename beside a like or a move gives no conflict, and is news @gate', as
   await expect(ada.root.locator('.card.news')).toHaveCount(3);
   await ada.button('Dinner with fado').click();
   await ada.openCard.getByText('History').click();
-  await expect(ada.openCard.locator('.history li')).toContainText([
+  await expect(ada.openCard.locator('.card-history li')).toContainText([
     'Cleo moved it to Sunday',
     'You named it “Dinner with fado”',
   ]);
