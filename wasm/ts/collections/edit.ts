@@ -1,6 +1,7 @@
 /** The change of one field, encoded at the call, and its effect on the value that is shown. */
 import { classOf, isPlainObject } from '../basics/built-in.js';
 import { GossipStoreError } from '../basics/errors.js';
+import { firstIndex } from '../basics/first-index.js';
 import { decodeValue, encodeValue } from '../data/codec/codec.js';
 import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, UNDEFINED } from '../data/codec/format.js';
 import { sortKeys } from '../data/codec/key-order.js';
@@ -106,13 +107,8 @@ function withElement(set: Set<unknown>, element: unknown): Set<unknown> {
   if (set.has(element)) return set;
   const elements = [...set];
   const key = keyOfElement(element);
-  let low = 0;
-  for (let high = elements.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (keyOfElement(elements[middle]) < key) low = middle + 1;
-    else high = middle;
-  }
-  elements.splice(low, 0, element);
+  const at = firstIndex(elements, (other) => keyOfElement(other) >= key);
+  elements.splice(at, 0, element);
   return asSorted(new Set(elements));
 }
 

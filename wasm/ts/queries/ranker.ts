@@ -1,4 +1,5 @@
 /** Sorts rows by a collation in short steps: it sorts runs, and merges as much as a page needs. */
+import { firstIndex } from '../basics/first-index.js';
 import { TimeSlice } from '../basics/platform/time-slice.js';
 import type { Collation } from './collation.js';
 
@@ -76,15 +77,4 @@ export class Ranker {
   #takeSorted(): Ranked[] {
     return this.#unsorted.splice(0).sort((a, b) => this.#collation.compare(a.position, b.position));
   }
-}
-
-/** Returns the index of the first item that passes a test, which all later ones pass, too. */
-function firstIndex<T>(items: readonly T[], passes: (item: T) => boolean): number {
-  let low = 0;
-  for (let high = items.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (passes(items[middle] as T)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

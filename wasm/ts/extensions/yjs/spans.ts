@@ -1,4 +1,5 @@
 /** Sets of clocks of Yjs clients. */
+import { firstIndex } from '../../basics/first-index.js';
 
 /** Clocks of one Yjs client: the first, and the one after the last. */
 export type Span = [start: number, end: number];
@@ -32,12 +33,7 @@ export function contains(merged: Spans, other: Spans): boolean {
 
 /** Iterates over the parts of a span that are in some sorted ones. */
 export function* overlaps([start, end]: Span, sorted: readonly Span[] = []): Generator<Span> {
-  let at = 0;
-  for (let high = sorted.length; at < high;) {
-    const middle = (at + high) >>> 1;
-    if ((sorted[middle] as Span)[1] <= start) at = middle + 1;
-    else high = middle;
-  }
+  let at = firstIndex(sorted, (span) => span[1] > start);
   for (let span = sorted[at]; span && span[0] < end; span = sorted[++at])
     yield [Math.max(start, span[0]), Math.min(end, span[1])];
 }
