@@ -66,8 +66,6 @@ function storyOf(dice: Dice): Story {
     const values = { ...inputs[by] };
     for (const [name, value] of some('edited', 0.4))
       values[name] = name === 'address' ? { ...(values[name] as Fields), ...(value as Fields) } : value;
-    // Only a stored property can be removed. Otherwise the forms differ in their empty inputs.
-    if (!row.address) values.address = { ...(values.address as Fields), zip: (values.address as Fields).zip ?? '' };
     inputs[by] = values;
     return { by, inputs: values, meets: MEMBERS.filter((other) => other !== by && dice.chance(0.7)) };
   });

@@ -171,6 +171,7 @@ describe.each([
     tags: z.set(z.string()).nullish(),
     size: z.object({ h: z.number(), w: z.number() }).optional(),
     box: z.object({ h: z.number(), w: z.number().optional() }).optional(),
+    name: z.object({ last: z.string(), first: z.string().optional() }).optional(),
     address: z.object({ city: z.string(), zip: z.string() }).nullish(),
   });
 
@@ -239,6 +240,13 @@ describe.each([
       { address: { ...ADDRESS, city: '' } },
       { address: { ...ADDRESS, zip: '' } },
       { address: ADDRESS },
+    ],
+    [
+      'a missing object with the same change',
+      {},
+      { name: { last: 'Lee' } },
+      { name: { last: 'Lee', first: '' } },
+      { name: { last: 'Lee', first: '' } },
     ],
   ])('%s merges without a conflict', async (_, row, bens, adas, expected) => {
     expect(await saveBoth(row, bens, adas)).toEqual([expected, {}]);

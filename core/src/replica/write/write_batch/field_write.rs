@@ -282,6 +282,8 @@ impl FieldWriter<'_> {
         }
         let puts_before = changes.puts().len();
         let rest = self.field.rest(kind).unwrap_or_default();
+        // A form writes the same entries whether or not an equal item of another member has arrived.
+        let may_skip = base.is_none() || self.field.entries.iter().all(|entry| self.has_seen(entry));
         let mut traces = 0;
         for &(name, value) in &items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
@@ -292,7 +294,7 @@ impl FieldWriter<'_> {
             register
                 .embedded
                 .extend(winner.and_then(|container| container.get(name)));
-            if shown_value == Some(value) && register.values().is_ok_and(|values| values.len() <= 1) {
+            if may_skip && shown_value == Some(value) && register.values().is_ok_and(|values| values.len() <= 1) {
                 continue;
             }
             // Any of the other containers may become the winner.
