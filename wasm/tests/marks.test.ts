@@ -41,6 +41,42 @@ it.each([
   expect(idsOf(await rows.find({ changedSince }))).toEqual(['a']);
 });
 
+it.each([
+  ['a new field', { note: 'b' }],
+  ['an initial value', { title: 'b' }],
+  ['an added element', { tags: add('b') }],
+  ['a removed element', { tags: remove('a') }],
+])('counts an undo or a restore that takes back %s', async (_, change) => {
+  const ada = await member();
+  const ben = await addMember(ada);
+  await ada.collection('rows').insertMany(['a', 'b'].map((id) => ({ id, title: 'a', tags: new Set('a') })));
+  await meet(ada, ben);
+  const [backup, rows] = [await ben.export(), ada.collection('rows')];
+  const [inserted] = await rows.find();
+  for (const takeBack of [() => ben.undo(), () => ben.restore(backup)]) {
+    await ben.collection('rows').update('a', change as never);
+    await meet(ada, ben);
+    const news = { changedSince: await ada.mark(), exceptMine: true };
+    await takeBack();
+    await meet(ada, ben);
+    expect(await rows.find(news)).toEqual([inserted]);
+    expect(await rows.count({ changedSince: await ada.mark() })).toBe(0);
+  }
+});
+
+it('does not count the cleanup of replaced values', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const tags = new Set(Array.from({ length: 1_000 }, (_, n) => `tag ${n}`));
+  await ada.collection('rows').insert({ id: 'a', tags });
+  await ada.collection('rows').update('a', { tags: remove('tag 7') });
+  await meet(ada, ben);
+  const changedSince = await ada.mark();
+  await ben.export();
+  await meet(ada, ben);
+  expect(await ada.mark()).not.toBe(changedSince);
+  expect(await ada.collection('rows').count({ changedSince })).toBe(0);
+});
+
 it("can leave out one's own changes", async () => {
   const ada = await member();
   const ben = await addMember(ada);

@@ -26,6 +26,10 @@ type Store = GossipStore<typeof schema>;
 const fold = (text: string) => text.normalize('NFD').replace(/\p{M}/gu, '').toUpperCase();
 const idsOf = (rows: readonly { readonly id: string }[]) => rows.map(({ id }) => id);
 
+type Issue = { id: string; title?: string; votes?: number; labels?: ReadonlySet<string>; updatedAt: unknown };
+const stateOf = ({ id, title, votes, labels, updatedAt }: Issue) =>
+  JSON.stringify([id, title, votes, labels && [...labels], updatedAt]);
+
 /** A write, and whether it has an entry in the history. */
 type Write = { readonly id: string; readonly isRecorded: boolean };
 
@@ -102,7 +106,7 @@ it.for(seeds(SEEDS))(
 );
 
 it.for(seeds(SEEDS))(
-  'replaying a history gives the present fields (GOSSIPSTORE_SEED=%i)',
+  'replaying a history gives the present fields, and a mark selects the rows that differ (GOSSIPSTORE_SEED=%i)',
   { timeout: 120_000 },
   async (seed) => {
     const dice = new Dice(seed);
@@ -120,6 +124,9 @@ it.for(seeds(SEEDS))(
         { labels: add(label) },
         { labels: remove(label) },
       ]);
+      const other = stores.find((other) => other !== store) as Store;
+      const [changedSince, before] = [await other.mark(), await other.collection('issues').find()];
+      let isRestored = false;
       await skipTime();
       await dice.pick<() => Promise<unknown>>([
         () => rows.upsert(id, change as never),
@@ -128,9 +135,15 @@ it.for(seeds(SEEDS))(
         () => store.undo(),
         () => store.redo(),
         () => (dice.chance(0.4) ? rows.delete(id) : store.export().then((file) => (backup = file))),
-        async () => dice.chance(0.3) && store.restore(backup),
+        async () => dice.chance(0.3) && store.restore(backup).then(() => (isRestored = true)),
       ])();
       await meet(...(stores as [Store, Store]));
+      const selected = idsOf(await other.collection('issues').find({ changedSince }));
+      const after = await other.collection('issues').find();
+      const differs = (row: Issue) => !before.some((earlier) => stateOf(earlier) === stateOf(row));
+      // A restore may also write a row anew that reads the same.
+      const expected = after.filter((row) => differs(row) || (isRestored && selected.includes(row.id)));
+      expect({ step, selected }).toEqual({ step, selected: idsOf(expected) });
       for (const id of ['a', 'b']) {
         const { title, votes, labels } = (await rows.get(id)) ?? {};
         const entries = (await rows.history({ id }).ready).toReversed();

@@ -45,7 +45,7 @@ pub(crate) use key::{Item, Part, Place, is_name};
 pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
-pub(crate) use notes::{applies, author_of, is_note, note_for, take_notes};
+pub(crate) use notes::{SIGN_TIME, applies, author_of, is_change, is_note, note_for, take_notes};
 pub(crate) use pruned::{emptied, have_same_origin, includes, is_pruned, union};
 pub use queries::{
     Column, Condition, DiskQuery, Filter, KeyRange, Page, Query, QueryPlanner, ReadAhead, Search, Selection,

@@ -4,22 +4,35 @@
 //! ·collection·id··a timestamp     the member that has written the originals
 //! ```
 //!
-//! A note applies to the entries with its timestamp and the author of its dot.
+//! A note applies to the entries with its timestamp and the author of its dot. One with the
+//! timestamp 0 applies to none: it is the *sign* of a change that has only removed entries.
 
 use alloc::vec::Vec;
 
 use super::RowKey;
 use crate::{
-    causality::{Entry, Key, Value},
+    causality::{Entry, Key, Succession, Value},
     id::MemberId,
+    time::Hlc,
 };
 
 /// Follows the key of the head in that of a note. The timestamp after it keeps notes apart.
 const KIND: &str = "\0\0a";
 
-/// Returns the key and the value of a note for a copy, given the member that wrote its original.
-pub(crate) fn note_for(row: &RowKey, copy: &Entry, member: MemberId) -> (Key, Value) {
-    let key = alloc::format!("{}{KIND}{:x}", row.head(), copy.hlc.0);
+/// The timestamp of a sign. It is no later than any entry, so no reader shows it as the row's time.
+pub(crate) const SIGN_TIME: Hlc = Hlc(0);
+
+/// Returns whether a key of a row holds more than a shorter copy of other entries. Any member may
+/// write such copies at any time.
+pub(crate) fn is_change(head: &str, key: &str) -> bool {
+    let is_rest = |rest: &str| rest.split_once('\0').is_some_and(|(_, part)| part == "o");
+    Succession::of(key).is_none() && !key.get(head.len() + 1..).is_some_and(is_rest)
+}
+
+/// Returns the key and the value of a note for the copies with a timestamp, given the member that
+/// wrote their originals.
+pub(crate) fn note_for(row: &RowKey, hlc: Hlc, member: MemberId) -> (Key, Value) {
+    let key = alloc::format!("{}{KIND}{:x}", row.head(), hlc.0);
     // A CBOR string of eight bytes.
     (key.into(), [&[0x48][..], &member.0].concat().into())
 }

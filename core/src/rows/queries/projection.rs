@@ -13,7 +13,7 @@ use crate::{
     causality::{Entry, HOLLOW, LentEntry, Succession, SuccessorNames, counter},
     id::MemberId,
     rows::{
-        Fields, Place, ROW_BYTES_MAX, Row, RowKey, SEED_TAG, Unreadable, ValueSource, cbor,
+        Fields, Place, ROW_BYTES_MAX, Row, RowKey, SEED_TAG, SIGN_TIME, Unreadable, ValueSource, cbor,
         entries::{ENTRY_BYTES, load},
         pruned::Unwrapped,
         stored_size,
@@ -152,9 +152,10 @@ impl<'a> Projection<'a> {
         for entry in later {
             let rest = entry.key.as_bytes().get(row.head.len() + 1..)?;
             let (field, part) = rest.split_at(rest.iter().position(|byte| *byte == 0).unwrap_or(rest.len()));
-            // Notes and further successors have no field.
+            // Notes and further successors have no field. A sign changes nothing.
             if field.is_empty() {
-                return None;
+                (part == b"\0a0" && entry.hlc == SIGN_TIME).then_some(())?;
+                continue;
             }
             let is_whole = part.is_empty() || matches!(part, [0, 0, ..]);
             if matches!(part, [0, b's', ..]) && Succession::of(entry.key).is_some() {

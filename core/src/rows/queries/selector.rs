@@ -9,7 +9,7 @@ use super::{
     write_sort_key,
 };
 use crate::{
-    rows::{SearchTexts, ValueSource, cbor, search::Matcher},
+    rows::{SearchTexts, ValueSource, cbor, is_change, search::Matcher},
     time::Timestamp,
 };
 
@@ -145,7 +145,10 @@ impl<'a> Test<'a> {
             Self::Any(parts) => parts.iter().any(|part| part.passes(row, values, key)),
             Self::Not(inner) => !inner.passes(row, values, key),
             Self::Id(condition) => condition.matches_id(row.id),
-            Self::Changed(unseen) => row.entries.iter().any(|entry| unseen.includes(entry.dot)),
+            Self::Changed(unseen) => {
+                let mut entries = row.entries.iter();
+                entries.any(|entry| unseen.includes(entry.dot) && is_change(row.head, entry.key))
+            }
             Self::Field(slot, condition) => condition.matches(slot.value(values), key),
         }
     }

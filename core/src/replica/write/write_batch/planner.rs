@@ -136,16 +136,19 @@ impl Planner {
                     ttl_start: self.drafts.ttl_start,
                 };
                 recorder.record(&draft, &mut self.plan)?;
+                let needs_sign = copies::needs_sign(&draft);
                 let mut pruned = pruning::finish(&mut draft, writer.may_prune, self.plan.prunes_in_passing());
                 if self.batch.is_undoable {
                     self.undo_record.add(&draft, &pruned.dead, store);
                 }
                 if !is_reserved(&draft.unit) {
                     key_write::finish(&mut draft, &writer);
-                } else if !(draft.notes.is_empty() && draft.original_authors.is_empty())
+                } else if (needs_sign || !draft.notes.is_empty() || !draft.original_authors.is_empty())
                     && let Some(row) = RowKey::of(&draft.unit)
                 {
-                    pruned.optional.extend(copies::finish(&mut draft, &row, &writer));
+                    pruned
+                        .optional
+                        .extend(copies::finish(&mut draft, &row, &writer, needs_sign));
                 }
                 self.plan.add(draft, pruned);
             } else {
