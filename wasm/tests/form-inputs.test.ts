@@ -287,6 +287,37 @@ describe.each([
   });
 });
 
+describe.each([false, true])('another member undoes a change, which has arrived: %s', (hasArrived) => {
+  it.each([
+    ['a text', 'a', 'Z', 'X'],
+    ['a removal', 'a', 'Z', undefined],
+  ])('and %s that a form has saved replaces the initial value', async (_, stored, other, saved) => {
+    const { ada, ben, sync } = await two({ title: stored });
+    const form = ada.cards.form((await ada.cards.get('r')) as never);
+    await ben.cards.update('r', { title: other });
+    if (hasArrived) await sync();
+    await form.save({ title: saved });
+    await ben.store.undo();
+    await sync();
+    const row = await ada.cards.get('r');
+    expect([row?.title, row?.conflicts]).toEqual([saved, {}]);
+  });
+
+  it('and a form that has saved the same property keeps it beside the redo', async () => {
+    const { ada, ben, sync } = await two({ style: ADDRESS });
+    await ben.cards.update('r', { style: assign({ city: 'Faro' }) });
+    await sync();
+    const form = ada.cards.form((await ada.cards.get('r')) as never);
+    await ben.store.undo();
+    if (hasArrived) await sync();
+    await form.save({ style: ADDRESS });
+    await ben.store.redo();
+    await sync();
+    const values = (await ada.cards.get('r'))?.conflicts.style?.map(({ value }) => value);
+    expect(values).toEqual([ADDRESS, { ...ADDRESS, city: 'Faro' }]);
+  });
+});
+
 it('an object that is saved beside its removal has the properties of earlier saves', async () => {
   const { ada, ben, sync } = await two({ style: ADDRESS });
   const save = async (style: Record<string, unknown>) =>

@@ -25,7 +25,7 @@ const PROPERTY_VALUES_MAX: usize = 16;
 /// The entries of one field.
 pub(crate) struct Field<'a> {
     row: &'a RowKey,
-    pub(super) heads: &'a [Entry],
+    pub(crate) heads: &'a [Entry],
     /// The entries under all its keys.
     pub(crate) entries: &'a [Entry],
     /// The whole values, with the initial ones as far as the heads can be read.

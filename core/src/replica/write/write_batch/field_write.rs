@@ -174,7 +174,20 @@ impl FieldWriter<'_> {
     /// Like [`Self::replace`] for the whole values. Their bases go with them.
     fn replace_whole(&self, changes: &mut Changes) -> Vec<Key> {
         let removes_before = changes.removes().len();
-        let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
+        let key = self.row.field(&self.change.field);
+        let mut keys = self.replace(&self.field.whole, key.clone(), changes);
+        // The caller replaces the initial value that it has seen, even if a concurrent write has
+        // done so first. That one may be undone.
+        let is_naming = |entry: &&&Entry| entry.key != key && !self.has_seen(entry) && !rows::is_delete_marker(entry);
+        let mut naming = self.field.whole.entries.iter().filter(is_naming).peekable();
+        let has_seen_heads =
+            !self.change.seen.includes_winners() && self.field.heads.iter().all(|one| self.has_seen(one));
+        if has_seen_heads && naming.peek().is_some() {
+            keys.retain(|other| *other != key);
+            keys.extend(naming.map(|entry| entry.key.clone()));
+            keys.sort_unstable();
+            keys.dedup();
+        }
         // Both lists are sorted, because a writer may have forged thousands of entries.
         let mut removed = changes.removes()[removes_before..].to_vec();
         removed.sort_unstable();
@@ -283,7 +296,7 @@ impl FieldWriter<'_> {
         let puts_before = changes.puts().len();
         let rest = self.field.rest(kind).unwrap_or_default();
         // A form writes the same entries whether or not an equal item of another member has arrived.
-        let may_skip = base.is_none() || self.field.entries.iter().all(|entry| self.has_seen(entry));
+        let may_skip = base.is_none();
         let mut traces = 0;
         for &(name, value) in &items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
