@@ -241,7 +241,7 @@ fn keys_under(store: &Handle, prefix: &str) -> Vec<Key> {
         prefix,
         ..Scan::default()
     };
-    store.read(|replica| replica.scan(&scan).map(|item| item.key.clone()).collect())
+    store.read(|replica| replica.scan(&scan).map(|item| item.key.into()).collect())
 }
 
 async fn print_entries(store: &Handle, keys: Vec<Key>) -> Result<()> {

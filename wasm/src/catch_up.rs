@@ -98,7 +98,7 @@ fn written(replica: &Replica, item: Item<'_>) -> Change {
     let winner = replica.siblings(item.key).values.into_iter().next();
     let is_own = replica.store().own_authors().contains(&item.dot.author);
     Change {
-        key: item.key.clone(),
+        key: item.key.into(),
         current: winner.map(|winner| Winner {
             dot: winner.dot,
             time: winner.time,

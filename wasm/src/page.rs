@@ -98,7 +98,7 @@ impl ScanRequest {
         let next = next.map(Key::from);
         let read = items.iter().filter(|_| limits.values);
         Page {
-            keys: items.iter().map(|item| item.key.clone()).collect(),
+            keys: items.iter().map(|item| item.key.into()).collect(),
             values: read
                 .map(|item| ValueBytes(values.get(item.dot, item.key, item.value)))
                 .collect(),
@@ -214,7 +214,7 @@ mod tests {
     /// Returns the sizes of the pages of a whole scan. Panics if a key is missing, repeated or out
     /// of order.
     fn pages(rows: &[Row], limits: PageLimits) -> Vec<usize> {
-        let (mut sizes, mut seen, mut next) = (Vec::new(), Vec::new(), None);
+        let (mut sizes, mut seen, mut next) = (Vec::new(), Vec::<Key>::new(), None);
         loop {
             let (page, following) = take_page(
                 after(rows, next),
@@ -224,7 +224,7 @@ mod tests {
                 },
             );
             sizes.push(page.len());
-            seen.extend(page.iter().map(|item| item.key.clone()));
+            seen.extend(page.iter().map(|item| item.key.into()));
             next = following;
             if next.is_none() {
                 break;

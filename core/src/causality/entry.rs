@@ -33,7 +33,7 @@ pub struct EntryRef<'a> {
     /// The dot of the event that wrote the entry.
     pub dot: Dot,
     /// The key of the entry.
-    pub key: &'a Key,
+    pub key: &'a str,
     /// The value, or its hash and length if it is not in memory.
     pub value: &'a StoredValue,
     /// Whether the value stands for itself or is its author's part of a counter.
@@ -54,7 +54,7 @@ pub struct EntryRef<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct LentEntry<'a> {
     pub(crate) dot: Dot,
-    pub(crate) key: &'a Key,
+    pub(crate) key: &'a str,
     pub(crate) value: &'a StoredValue,
     pub(crate) expires: Option<Timestamp>,
     pub(crate) hlc: Hlc,
@@ -91,7 +91,7 @@ impl From<EntryRef<'_>> for Entry {
     fn from(entry: EntryRef<'_>) -> Self {
         Self {
             dot: entry.dot,
-            key: entry.key.clone(),
+            key: entry.key.into(),
             value: entry.value.clone(),
             kind: entry.kind,
             expires: entry.expires,

@@ -139,12 +139,12 @@ pub struct ValueRef {
 
 impl ValueRef {
     /// Returns a reference to the value if it is evicted, and `None` if it is in memory.
-    pub fn of(dot: Dot, key: &Key, value: &StoredValue) -> Option<Self> {
+    pub fn of(dot: Dot, key: &str, value: &StoredValue) -> Option<Self> {
         match value {
             StoredValue::Loaded(_) => None,
             StoredValue::Evicted(content_id) => Some(Self {
                 dot,
-                key: key.clone(),
+                key: key.into(),
                 content_id: **content_id,
             }),
         }

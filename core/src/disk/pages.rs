@@ -343,6 +343,6 @@ impl<'a> Chunk<'a> {
     }
 
     fn first_key(&self) -> Key {
-        self.entries.last().map(|entry| entry.key.clone()).unwrap_or_default()
+        self.entries.last().map(|entry| entry.key.into()).unwrap_or_default()
     }
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Config, Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
+use super::{Config, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
 use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
     id::{AuthorId, Dot, MemberId, Peer, StoreId},
@@ -16,7 +16,7 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Item<'a> {
     /// The key.
-    pub key: &'a Key,
+    pub key: &'a str,
     /// The event that wrote the winner.
     pub dot: Dot,
     /// The winner's value.

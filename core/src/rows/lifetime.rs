@@ -51,7 +51,7 @@ pub(crate) fn expired_dots(store: &Store, time: Timestamp, count: usize) -> Vec<
     let mut dots = Vec::new();
     let mut rows = OrderedSet::new();
     for entry in store.expiring_until(time) {
-        match RowKey::of(entry.key) {
+        match RowKey::of(&entry.key.into()) {
             _ if dots.len() >= count => break,
             None => dots.push(entry.dot),
             Some(row) if rows.insert(row.clone()) => {
@@ -67,7 +67,7 @@ pub(crate) fn expired_dots(store: &Store, time: Timestamp, count: usize) -> Vec<
 /// Iterates over the references that have not expired, by the ids of their files.
 pub fn unexpired_files(store: &Store) -> impl Iterator<Item = FileEntry<'_>> {
     let is_in_row = |dot: Dot| {
-        let row = store.key_of(&dot).and_then(RowKey::of);
+        let row = store.key_of(&dot).and_then(|key| RowKey::of(&key.into()));
         row.is_some_and(|row| entries_of(store, &row).iter().any(|entry| entry.dot == dot))
     };
     store

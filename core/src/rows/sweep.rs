@@ -2,7 +2,9 @@
 
 use alloc::vec::Vec;
 
-use super::{Part, Place, RowKey, fold, is_pruned, live_entries, spells_removed_element, split_dead, stale_rests};
+use super::{
+    Part, Place, RowKey, fold, is_pruned, live_entries, spells_removed_element, split_dead, stale_rests,
+};
 use crate::{
     causality::{Entry, EntryRef, Key, Succession, VersionVector},
     store::{Scan, Status, Store},
@@ -43,19 +45,22 @@ impl Sweep {
         let mut entries = store.entries(&scan).peekable();
         while let Some(first) = entries.next() {
             if cost >= ENTRIES_PER_STEP || rows.len() >= ROWS_PER_STEP {
-                self.next = Some(first.key.clone());
+                self.next = Some(first.key.into());
                 break;
             }
-            let Some(row) = RowKey::of(first.key) else { continue };
+            let Some(row) = RowKey::of(&first.key.into()) else {
+                continue;
+            };
             let (mut count, mut has_news) = (1, self.is_news(&first, store));
             while let Some(entry) = entries.next_if(|entry| row.contains(entry.key)) {
                 count += 1;
                 has_news = has_news || self.is_news(&entry, store);
             }
             // Most rows are never updated.
-            let is_read = has_news && (count > 1 || first.key != row.head());
+            let is_read = has_news && (count > 1 || first.key != row.head().as_str());
             cost += if is_read { count * READ_COST } else { count };
-            if is_read && may_have_dead_values(&row, live_entries(store, &row)) {
+            if is_read && may_have_dead_values(&row, live_entries(store, &row))
+            {
                 rows.push(row);
             }
         }
@@ -81,7 +86,7 @@ pub(crate) fn has_pruned_rows(store: &Store) -> bool {
         ..Scan::default()
     };
     store.entries(&scan).any(|entry| {
-        let place = || RowKey::of(entry.key).map(|row| row.place(entry.key));
+        let place = || RowKey::of(&entry.key.into()).map(|row| row.place(entry.key));
         entry.value.is_hollow() || is_pruned(entry.value) || matches!(place(), Some(Place::Field(_, Part::Removal(_))))
     })
 }

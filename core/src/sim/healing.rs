@@ -352,15 +352,15 @@ struct VisibleState {
 
 fn visible_state(replica: &Replica) -> VisibleState {
     let store = replica.store();
-    let expires = |key: &Key| store.live_siblings(key).any(|entry| entry.expires.is_some());
+    let expires = |key: &str| store.live_siblings(key).any(|entry| entry.expires.is_some());
     let winners = store.scan(&Scan::default()).filter(|(key, ..)| !expires(key));
     let expiring = store.entries(&Scan::default()).filter(|entry| expires(entry.key));
     VisibleState {
         winners: winners
-            .map(|(key, (_, value), siblings, _)| (key.clone(), value.clone(), siblings))
+            .map(|(key, (_, value), siblings, _)| (key.into(), value.clone(), siblings))
             .collect(),
         expiring: expiring
-            .map(|entry| (entry.key.clone(), entry.value.clone(), entry.expires))
+            .map(|entry| (entry.key.into(), entry.value.clone(), entry.expires))
             .collect(),
     }
 }

@@ -42,6 +42,12 @@ impl Authors {
         Dot::new(self.id(compact.author), compact.n)
     }
 
+    /// Returns `None` if the author is unknown.
+    pub(super) fn find(&self, dot: &Dot) -> Option<CompactDot> {
+        let author = self.number(&dot.author)?;
+        Some(CompactDot { author, n: dot.n })
+    }
+
     pub(super) fn compact(&mut self, dot: &Dot) -> CompactDot {
         CompactDot {
             author: self.intern(dot.author),
@@ -55,4 +61,12 @@ impl Authors {
 pub(super) struct CompactDot {
     pub(super) author: AuthorNumber,
     pub(super) n: u64,
+}
+
+impl CompactDot {
+    pub(super) const MIN: Self = Self { author: 0, n: 0 };
+    pub(super) const MAX: Self = Self {
+        author: AuthorNumber::MAX,
+        n: u64::MAX,
+    };
 }

@@ -5,12 +5,12 @@ use core::mem;
 
 use super::{
     Batch, Change, Delivery, KeyView, Origin, Removed, Store, Winner,
-    entry_slot::{EntrySlot, Slot, State},
+    pages::{Slot, State},
 };
 use crate::{
     budget::Budget,
     causality::{
-        Dots, Entry, Equivocation, Event, Frontier, Op, Succession, Tip, Txn, Value, VersionVector, is_reserved,
+        Dots, Entry, Equivocation, Event, Frontier, Key, Op, Succession, Tip, Txn, Value, VersionVector, is_reserved,
         is_update,
     },
     id::{AuthorId, Dot, TxnHash},
@@ -59,24 +59,22 @@ impl<'a> Edit<'a> {
     /// Adds a live entry. Does nothing if the event was applied before, or if the step has an entry
     /// with this dot.
     pub fn put(&mut self, entry: Entry) {
-        if self.store.vector.covers(&entry.dot) || self.store.slot(&entry.dot).is_some() {
+        if self.store.vector.covers(&entry.dot) || self.store.find(&entry.dot).is_some() {
             return;
         }
         let store = &mut *self.store;
-        let key = store.keys.find_or_add(&entry.key);
-        if !store.is_touched(key) {
-            store.step.touched.push(key);
-        }
-        let slot = store.insert(key, &entry, State::Added, false);
-        store.step.added.push(slot);
-        store.step.successors.extend(Succession::of(&entry.key).map(|_| slot));
+        let slot = store.insert(&entry, State::Added, false);
+        store.touch_key(slot);
+        let dot = store.pages.get(slot).dot();
+        store.step.added.push(dot);
+        store.step.successors.extend(Succession::of(&entry.key).map(|_| dot));
         store.step.batch.entries.push(entry);
     }
 
     /// Removes the entry with this dot, if it is live.
     pub fn remove(&mut self, dot: &Dot) {
-        if let Some(slot) = self.store.slot(dot) {
-            self.remove_slot(slot);
+        if let Some(entry) = self.store.find(dot) {
+            self.remove_slot(entry.slot);
         }
     }
 
@@ -94,23 +92,21 @@ impl<'a> Edit<'a> {
             return;
         };
         let store = &mut *self.store;
-        if let Some(key) = store.keys.find(&restored.key) {
-            let (KeyView { winner, siblings, .. }, _) = store.key_view(key, false);
-            // A row shows all siblings.
-            if let Some(winner) = winner.filter(|winner| winner.dot == *dot || is_reserved(&restored.key)) {
-                let value = if winner.dot == *dot {
-                    evicted
-                } else {
-                    winner.value.clone()
-                };
-                store.step.changes.push(Change {
-                    key: restored.key.clone(),
-                    previous: Some(Winner { value, ..winner }),
-                    current: Some(winner),
-                    siblings,
-                    origin: Origin::Remote,
-                });
-            }
+        let (KeyView { winner, siblings, .. }, _) = store.key_view(store.pages.find_key(&restored.key), false);
+        // A row shows all siblings.
+        if let Some(winner) = winner.filter(|winner| winner.dot == *dot || is_reserved(&restored.key)) {
+            let value = if winner.dot == *dot {
+                evicted
+            } else {
+                winner.value.clone()
+            };
+            store.step.changes.push(Change {
+                key: restored.key.clone(),
+                previous: Some(Winner { value, ..winner }),
+                current: Some(winner),
+                siblings,
+                origin: Origin::Remote,
+            });
         }
         store.step.batch.restored.push(restored);
     }
@@ -214,21 +210,24 @@ impl<'a> Edit<'a> {
         }
         let to = count.min(from.saturating_add(budget.remaining()));
         for at in from..to {
-            let Some(&key) = store.step.touched.get(at) else { break };
-            let (before, _) = store.key_view(key, false);
-            let (after, sum) = store.key_view(key, true);
-            if store.is_crowded(key) {
-                store.crowded.push(store.keys.get(key).text.clone());
+            let Some(&dot) = store.step.touched.get(at) else { break };
+            let entry = store.listed(dot);
+            let (slot, key) = (entry.slot, Key::from(entry.key()));
+            let siblings = store.pages.siblings(slot);
+            let (before, _) = store.key_view(siblings.clone(), false);
+            let (after, sum) = store.key_view(siblings.clone(), true);
+            if store.is_crowded(siblings) {
+                store.crowded.push(key.clone());
             }
+            store.pages.set_touched(slot, false);
             if sum.is_some() || store.sums.contains_key(&key) {
-                store.step.sums.insert(key, sum);
+                store.step.sums.insert(key.clone(), sum);
             }
             if before.winner.is_some() != after.winner.is_some() {
-                store.key_ages.record(key, after.winner.is_some());
+                store.key_ages.record(&key, after.winner.is_some());
             }
             // A row shows the dots and timestamps of its entries, too.
-            if !before.looks_same(&after) || is_reserved(&store.keys.get(key).text) {
-                let key = store.keys.get(key).text.clone();
+            if !before.looks_same(&after) || is_reserved(&key) {
                 if let Some(winner) = &after.winner {
                     store.step.totals_added.add(&key, &winner.value);
                 }
@@ -255,6 +254,7 @@ impl<'a> Edit<'a> {
     pub fn publish(&mut self) -> (Batch, Vec<Change>) {
         let store = &mut *self.store;
         let step = &mut store.step;
+        debug_assert_eq!(step.compared, step.touched.len(), "all keys are compared");
         step.is_published = true;
         store.key_ages.advance();
         if let Some(time) = step.hidden_until.take() {
@@ -286,13 +286,13 @@ impl<'a> Edit<'a> {
     /// live, up to about `budget` entries. Returns whether everything is done.
     pub fn clean(&mut self, budget: &mut Budget) -> bool {
         while budget.spend(1) {
-            if let Some(slot) = self.store.step.removed.pop() {
+            if let Some(dot) = self.store.step.removed.pop() {
                 budget.spend(REMOVAL_COST - 1);
-                self.store.remove_entry(slot);
-            } else if let Some(slot) = self.store.step.added.pop() {
+                self.store.remove_entry(dot);
+            } else if let Some(dot) = self.store.step.added.pop() {
                 // Entries that the step added and removed again are gone already.
-                if self.store.slots.get_mut(slot).is_some() {
-                    self.store.set_state(slot, State::Live);
+                if let Some(entry) = self.store.pages.find_dot(dot) {
+                    self.store.pages.get_mut(entry.slot).state = State::Live;
                 }
             } else if let Some((key, sum)) = self.store.step.sums.pop_first() {
                 match sum {
@@ -317,28 +317,25 @@ impl<'a> Edit<'a> {
 
     fn remove_slot(&mut self, slot: Slot) {
         let store = &mut *self.store;
-        let EntrySlot { state, key, .. } = store.slots[slot];
-        let state = match state {
+        let stored = store.pages.get_mut(slot);
+        stored.state = match stored.state {
             State::Live => State::Removing,
             State::Added => State::AddedThenRemoved,
             State::Removing | State::AddedThenRemoved => return,
         };
-        if !store.is_touched(key) {
-            store.step.touched.push(key);
-        }
-        store.set_state(slot, state);
-        store.step.removed.push(slot);
-        let dot = store.authors.dot(store.slots[slot].dot());
-        store.drop_sync_points_with(&dot);
-        if state == State::Removing && is_update(&store.keys.get(key).text) {
-            let update = store.entry(slot).into();
+        store.step.removed.push(stored.dot());
+        store.touch_key(slot);
+        let entry = store.pages.get(slot);
+        let dot = store.authors.dot(entry.dot());
+        if entry.state == State::Removing && is_update(entry.key()) {
+            let update = store.entry(entry).into();
             store.removed_updates.push(update);
         }
-        let entry = &store.slots[slot];
         store.step.batch.removed.push(Removed {
             dot,
-            key: store.keys.get(key).text.clone(),
+            key: entry.key().into(),
             bytes: entry.value.len(),
         });
+        store.drop_sync_points_with(&dot);
     }
 }

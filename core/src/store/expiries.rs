@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
-use super::{Change, EntryRef, Origin, Store, entry_slot::Slot};
+use super::{Change, EntryRef, Origin, Store, authors::CompactDot, pages::EntrySlot};
 use crate::{
     causality::END_EXPIRY,
     ordered::{OrderedMap, OrderedSet},
@@ -17,35 +17,36 @@ use crate::{
 /// The times at which entries expire.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Expiries {
-    by_slot: OrderedMap<Slot, Timestamp>,
-    by_time: OrderedSet<(Timestamp, Slot)>,
+    by_dot: OrderedMap<CompactDot, Timestamp>,
+    by_time: OrderedSet<(Timestamp, CompactDot)>,
     /// The entries that expire up to this time are hidden.
     pub(super) hidden_until: Timestamp,
 }
 
 impl Expiries {
-    pub(super) fn get(&self, slot: Slot) -> Option<Timestamp> {
-        self.by_slot.get(&slot).copied()
+    #[inline(always)]
+    pub(super) fn of(&self, entry: &EntrySlot) -> Option<Timestamp> {
+        entry.is_expiring.then(|| self.by_dot.get(&entry.dot()).copied())?
     }
 
-    pub(super) fn insert(&mut self, slot: Slot, at: Timestamp) {
-        self.by_slot.insert(slot, at);
+    pub(super) fn insert(&mut self, dot: CompactDot, at: Timestamp) {
+        self.by_dot.insert(dot, at);
         // The end of a count is always hidden, and stays.
         if at != END_EXPIRY {
-            self.by_time.insert((at, slot));
+            self.by_time.insert((at, dot));
         }
     }
 
-    pub(super) fn remove(&mut self, slot: Slot) {
-        if let Some(at) = self.by_slot.remove(&slot) {
-            self.by_time.remove(&(at, slot));
+    pub(super) fn remove(&mut self, dot: CompactDot) {
+        if let Some(at) = self.by_dot.remove(&dot) {
+            self.by_time.remove(&(at, dot));
         }
     }
 
     /// Iterates over the entries that expire after one time, up to another.
-    fn between(&self, after: Timestamp, until: Timestamp) -> impl Iterator<Item = &(Timestamp, Slot)> {
+    fn between(&self, after: Timestamp, until: Timestamp) -> impl Iterator<Item = &(Timestamp, CompactDot)> {
         self.by_time
-            .range((Excluded((after, Slot::MAX)), Included((until, Slot::MAX))))
+            .range((Excluded((after, CompactDot::MAX)), Included((until, CompactDot::MAX))))
     }
 }
 
@@ -57,7 +58,7 @@ impl Store {
 
     /// Returns the earliest expiry of an entry that is not hidden.
     pub fn next_expiry(&self) -> Option<Timestamp> {
-        let hidden = (self.expiries.hidden_until, Slot::MAX);
+        let hidden = (self.expiries.hidden_until, CompactDot::MAX);
         let mut shown = self.expiries.by_time.range((Excluded(hidden), Unbounded));
         shown.next().map(|(at, _)| *at)
     }
@@ -81,8 +82,8 @@ impl Store {
     pub fn expiring_until(&self, time: Timestamp) -> impl Iterator<Item = EntryRef<'_>> {
         self.expiries
             .by_time
-            .range(..=(time, Slot::MAX))
-            .map(|(_, slot)| self.entry(*slot))
+            .range(..=(time, CompactDot::MAX))
+            .map(|(_, dot)| self.entry(self.listed(*dot)))
     }
 
     /// Hides the entries that expire up to `time`, and shows later ones again. It stops early after
@@ -92,35 +93,32 @@ impl Store {
         let last = (time > before).then(|| self.expiries.between(before, time).nth(count));
         let time = last.flatten().map_or(time, |(at, _)| *at);
         let changed = self.expiries.between(before.min(time), before.max(time));
-        let mut keys: Vec<_> = changed.map(|(_, slot)| self.slots[*slot].key).collect();
-        if keys.is_empty() {
+        let slots = Vec::from_iter(changed.map(|(_, dot)| self.listed(*dot).slot));
+        if slots.is_empty() {
             self.expiries.hidden_until = time;
             return Vec::new();
         }
-        keys.sort_unstable();
-        keys.dedup();
-        keys.into_iter().for_each(|key| self.step.touched.push(key));
+        slots.into_iter().for_each(|slot| self.touch_key(slot));
         self.step.hidden_until = Some(time);
         self.edit().finish(Origin::Remote).1
     }
 
     /// Returns whether readers see an entry before or after the step under way.
-    pub(super) fn shows(&self, slot: Slot, after_step: bool) -> bool {
-        let entry = &self.slots[slot];
-        let is_hidden = || {
+    pub(super) fn shows(&self, entry: &EntrySlot, after_step: bool) -> bool {
+        let is_hidden = |at| {
             let until = self.step.hidden_until.filter(|_| after_step);
-            self.expiries.get(slot) <= Some(until.unwrap_or(self.expiries.hidden_until))
+            at <= until.unwrap_or(self.expiries.hidden_until)
         };
-        entry.is_visible(after_step) && !(entry.is_expiring && is_hidden())
+        entry.is_visible(after_step) && !self.expiries.of(entry).is_some_and(is_hidden)
     }
 
     /// Returns whether an entry is the end of a count.
-    pub(super) fn is_end(&self, slot: Slot) -> bool {
-        self.slots[slot].is_expiring && self.expiries.get(slot) == Some(END_EXPIRY)
+    pub(super) fn is_end(&self, entry: &EntrySlot) -> bool {
+        self.expiries.of(entry) == Some(END_EXPIRY)
     }
 
     /// Returns whether readers see an entry now.
-    pub(super) fn is_shown(&self, slot: Slot) -> bool {
-        self.shows(slot, self.step.is_published)
+    pub(super) fn is_shown(&self, entry: &EntrySlot) -> bool {
+        self.shows(entry, self.step.is_published)
     }
 }

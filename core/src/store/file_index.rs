@@ -1,6 +1,6 @@
 //! The live entries that refer to files. So garbage is found without an event.
 
-use super::{Store, entry_slot::Slot};
+use super::{Store, authors::CompactDot, pages::EntrySlot};
 use crate::{
     causality::Value,
     files::{FileId, Reference},
@@ -10,7 +10,7 @@ use crate::{
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct FileIndex {
-    entries: OrderedSet<(FileId, Slot)>,
+    entries: OrderedSet<(FileId, CompactDot)>,
     /// How often an entry was added or removed.
     changes: u64,
 }
@@ -31,8 +31,8 @@ pub struct FileEntry<'a> {
 }
 
 impl FileIndex {
-    pub(super) fn set(&mut self, file: Option<Reference>, slot: Slot, is_live: bool) {
-        let Some(entry) = file.map(|file| (file.id(), slot)) else {
+    pub(super) fn set(&mut self, entry: &EntrySlot, is_live: bool) {
+        let Some(entry) = entry.value.file().map(|file| (file.id(), entry.dot())) else {
             return;
         };
         match is_live {
@@ -65,7 +65,10 @@ impl Store {
 
     /// Iterates over those of [`Self::files`] that refer to this file.
     pub fn references_to(&self, id: &FileId) -> impl Iterator<Item = FileEntry<'_>> {
-        let entries = self.file_index.entries.range((*id, 0)..=(*id, Slot::MAX));
+        let entries = self
+            .file_index
+            .entries
+            .range((*id, CompactDot::MIN)..=(*id, CompactDot::MAX));
         entries.filter_map(|entry| self.file_entry(entry))
     }
 
@@ -74,13 +77,13 @@ impl Store {
         self.file_index.changes
     }
 
-    fn file_entry(&self, &(id, slot): &(FileId, Slot)) -> Option<FileEntry<'_>> {
-        let entry = &self.slots[slot];
+    fn file_entry(&self, &(id, dot): &(FileId, CompactDot)) -> Option<FileEntry<'_>> {
+        let entry = self.listed(dot).entry;
         Some(FileEntry {
             id,
             file: entry.value.file()?,
-            dot: self.authors.dot(entry.dot()),
-            is_expired: self.is_expired(self.expiries.get(slot)),
+            dot: self.authors.dot(dot),
+            is_expired: self.is_expired(self.expiries.of(entry)),
             value: entry.value.loaded()?,
         })
     }

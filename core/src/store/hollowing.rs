@@ -3,14 +3,14 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{Removed, Store, entry_slot::Slot};
+use super::{Removed, Store, authors::CompactDot, pages::Slot};
 use crate::causality::{HOLLOW, StoredValue, Succession, Value};
 
 impl Store {
     /// Returns a number that rises whenever a value is removed or pruned, and is 0 before that.
     pub fn deaths(&self) -> u64 {
         let events = self.vector.iter().fold(0_u64, |sum, (_, n)| sum.saturating_add(n));
-        let whole = self.slots.len() - self.hollow_count;
+        let whole = self.pages.len() - self.hollow_count;
         events.saturating_sub(whole as u64)
     }
 
@@ -21,15 +21,15 @@ impl Store {
         let mut hollowed = Vec::new();
         for successor in mem::take(&mut self.step.successors) {
             if let Some(slot) = self.predecessor_of(successor) {
-                let entry = self.entry(slot);
+                let entry = self.entry(self.pages.get(slot));
                 let removed = Removed {
                     dot: entry.dot,
-                    key: entry.key.clone(),
+                    key: entry.key.into(),
                     bytes: entry.value.len(),
                 };
                 has_lost_sync_point |= self.drop_sync_points_with(&removed.dot);
                 self.hollow(slot);
-                self.step.batch.restored.push(self.entry(slot).into());
+                self.step.batch.restored.push(self.entry(self.pages.get(slot)).into());
                 hollowed.push(removed);
             }
         }
@@ -48,27 +48,20 @@ impl Store {
     }
 
     /// Returns the live entry that a successor names, unless that is hollow already.
-    fn predecessor_of(&self, successor: Slot) -> Option<Slot> {
-        let key = |slot: Slot| &self.keys.get(self.slots[slot].key).text;
-        let succession = Succession::of(key(successor)).filter(|_| self.is_visible(successor))?;
-        let slot = self.slot(&succession.dot).filter(|slot| self.is_visible(*slot))?;
-        (succession.fits(key(slot)) && !self.slots[slot].value.is_hollow()).then_some(slot)
+    fn predecessor_of(&self, successor: CompactDot) -> Option<Slot> {
+        let successor = self.listed(successor);
+        let succession = Succession::of(successor.key()).filter(|_| self.is_visible(&successor))?;
+        let entry = self.find_visible(&succession.dot)?;
+        (succession.fits(entry.key()) && !entry.value.is_hollow()).then_some(entry.slot)
     }
 
     fn hollow(&mut self, slot: Slot) {
-        let key = self.slots[slot].key;
         let shown_bytes = |store: &Self| {
-            store
-                .key_view(key, true)
-                .0
-                .winner
-                .map_or(0, |winner| winner.value.len())
+            let (view, _) = store.key_view(store.pages.siblings(slot), true);
+            view.winner.map_or(0, |winner| winner.value.len())
         };
         let shown_before = shown_bytes(self);
-        self.unindex_value(slot);
-        self.slots[slot].value = StoredValue::Loaded(HOLLOW.into());
-        self.slots[slot].persisted = false;
-        self.index_value(slot);
+        self.replace_value(slot, StoredValue::Loaded(HOLLOW.into()), false);
         self.totals.bytes = self.totals.bytes + shown_bytes(self) as u64 - shown_before as u64;
     }
 }

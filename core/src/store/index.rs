@@ -3,10 +3,7 @@
 
 use alloc::vec::Vec;
 
-use hashbrown::{
-    HashTable,
-    hash_table::{Entry, OccupiedEntry},
-};
+use hashbrown::{HashTable, hash_table::OccupiedEntry};
 
 /// A hash table of numbers, by 32 bits of hash. The items that the numbers refer to are stored
 /// elsewhere: the caller passes closures that compare an item and compute its hash.
@@ -31,22 +28,6 @@ impl<const PARTS: usize> Index<PARTS> {
     pub(super) fn find(&self, hash: u32, eq: impl Fn(u32) -> bool) -> Option<u32> {
         let part = &self.parts[hash as usize % PARTS];
         part.find(Self::spread(hash), |number| eq(*number)).copied()
-    }
-
-    /// Returns the table entry of the number with this hash for which `eq` returns `true`. The
-    /// entry is vacant if there is no such number.
-    pub(super) fn entry(
-        &mut self,
-        hash: u32,
-        eq: impl Fn(u32) -> bool,
-        hash_of: impl Fn(u32) -> u32,
-    ) -> Entry<'_, u32> {
-        let part = self.part(hash);
-        part.entry(
-            Self::spread(hash),
-            |number| eq(*number),
-            |number| Self::spread(hash_of(*number)),
-        )
     }
 
     /// Adds a number that is not in the index.
@@ -99,10 +80,7 @@ mod tests {
         let mut index = Index::<8>::default();
         let capacity = |index: &Index<8>| index.parts.iter().map(HashTable::capacity).sum::<usize>();
         for number in 0..COUNT {
-            match index.entry(hash(number), |other| other == number, hash) {
-                Entry::Occupied(_) => panic!("{number} is already in the index"),
-                Entry::Vacant(vacant) => vacant.insert(number),
-            };
+            index.insert(hash(number), number, hash);
         }
         for number in 0..COUNT {
             assert_eq!(index.find(hash(number), |other| other == number), Some(number));

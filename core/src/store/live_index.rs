@@ -74,6 +74,17 @@ impl LiveIndex {
         block.live[bit / 64] |= 1 << (bit % 64);
     }
 
+    /// Notes that the entry of a live dot has moved.
+    pub(super) fn set(&mut self, n: u64, slot: u32) {
+        let place = self.locate(n).and_then(|(index, bit)| {
+            let at = self.find(index).ok()?;
+            let block = self.blocks[at].1.as_mut()?;
+            let rank = block.live_rank(bit)?;
+            block.slots.get_mut(rank)
+        });
+        *place.expect("the dot is live") = slot;
+    }
+
     pub(super) fn remove(&mut self, n: u64) -> Option<u32> {
         self.digest.take();
         let (index, bit) = self.locate(n)?;

@@ -8,13 +8,10 @@
 
 use alloc::vec::Vec;
 
-use super::{
-    OwnAuthors, Store,
-    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, State},
-};
+use super::{OwnAuthors, Store, authors::CompactDot, pages::State};
 use crate::{
     budget::Budget,
-    causality::{Dots, END_EXPIRY, Entry, Equivocation, Frontier, Value, VersionVector},
+    causality::{Dots, END_EXPIRY, Entry, Equivocation, Frontier, Key, Value, VersionVector},
     id::Dot,
     limits::DOT_NUMBER_MAX,
 };
@@ -43,7 +40,8 @@ pub enum LoadError {
 #[derive(Debug)]
 pub struct Loader {
     store: Store,
-    keys_with_siblings: Vec<KeyNumber>,
+    /// An entry of each key that has several.
+    keys_with_siblings: Vec<CompactDot>,
     /// The dots that stored events remove. None of them may be live.
     removed: Vec<Dot>,
 }
@@ -68,25 +66,24 @@ impl Loader {
     pub fn add_entry(&mut self, entry: &Entry, persisted: bool, vector: &VersionVector) -> Result<(), LoadError> {
         self.check_event(&entry.dot, &entry.removes, vector)?;
         let store = &mut self.store;
-        if store.slot(&entry.dot).is_some() {
+        if store.find(&entry.dot).is_some() {
             return Err(LoadError::Duplicate(entry.dot));
         }
-        let key = store.keys.find_or_add(&entry.key);
-        match store.keys.get(key).head {
+        let slot = store.insert(entry, State::Live, persisted);
+        let mut others = store.pages.siblings(slot).filter(|other| other.slot != slot);
+        match (others.next(), others.next()) {
             // Readers never see the end of a count.
-            NO_SLOT if entry.expires == Some(END_EXPIRY) => {}
-            NO_SLOT => store.totals.add(&entry.key, &entry.value),
-            head => {
-                // `finish` adds the size of keys with several entries, because it depends on the
-                // winner.
-                let EntrySlot { value, next, .. } = &store.slots[head];
-                if *next == NO_SLOT && !store.is_end(head) {
-                    store.totals.subtract(&entry.key, value);
+            (None, _) if entry.expires == Some(END_EXPIRY) => {}
+            (None, _) => store.totals.add(&entry.key, &entry.value),
+            // `finish` adds the size of keys with several entries, because it depends on the winner.
+            (Some(only), None) => {
+                if !store.is_end(&only) {
+                    store.totals.subtract(&entry.key, &only.value);
                 }
-                self.keys_with_siblings.push(key);
+                self.keys_with_siblings.push(only.dot());
             }
+            (Some(_), Some(_)) => {}
         }
-        store.insert(key, entry, State::Live, persisted);
         store.evict(&mut Budget::unlimited());
         Ok(())
     }
@@ -114,7 +111,7 @@ impl Loader {
     pub fn check(&mut self, budget: &mut Budget) -> Result<bool, LoadError> {
         while budget.spend(1) {
             match self.removed.pop() {
-                Some(dot) if self.store.slot(&dot).is_some() => return Err(LoadError::NotRemoved(dot)),
+                Some(dot) if self.store.find(&dot).is_some() => return Err(LoadError::NotRemoved(dot)),
                 Some(_) => {}
                 None => return Ok(true),
             }
@@ -140,21 +137,21 @@ impl Loader {
         frontier.dots().try_for_each(|dot| check_covered(&dot, &vector))?;
         let Self {
             mut store,
-            mut keys_with_siblings,
+            keys_with_siblings,
             ..
         } = self;
-        keys_with_siblings.sort_unstable();
-        keys_with_siblings.dedup();
-        for key in keys_with_siblings {
-            let (view, sum) = store.key_view(key, false);
+        for dot in keys_with_siblings {
+            let entry = store.listed(dot);
+            let (key, siblings) = (Key::from(entry.key()), store.pages.siblings(entry.slot));
+            let (view, sum) = store.key_view(siblings.clone(), false);
+            if store.is_crowded(siblings) {
+                store.crowded.push(key.clone());
+            }
             if let Some(winner) = &view.winner {
-                store.totals.add(&store.keys.get(key).text, &winner.value);
+                store.totals.add(&key, &winner.value);
             }
             if let Some(sum) = sum {
                 store.sums.insert(key, sum);
-            }
-            if store.is_crowded(key) {
-                store.crowded.push(store.keys.get(key).text.clone());
             }
         }
         store.vector = vector;

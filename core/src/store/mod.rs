@@ -17,24 +17,22 @@ mod authors;
 mod batch;
 mod change;
 mod edit;
-mod entry_slot;
 mod expiries;
 mod file_index;
 mod hollowing;
 mod idempotency_log;
 mod index;
 mod key_ages;
-mod key_order;
-mod keys;
 mod live_index;
 mod loader;
 mod own_authors;
+mod pages;
 mod refusal;
 mod removals;
 mod residency;
 mod ring;
+mod scan;
 mod secret_hasher;
-mod sibling_index;
 mod slab;
 mod stack;
 mod staged_changes;
@@ -52,27 +50,24 @@ pub use file_index::FileEntry;
 pub(crate) use idempotency_log::ClientWindow;
 pub use idempotency_log::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
 pub use key_ages::Moment;
-pub use keys::Scan;
 pub use live_index::{BLOCK_DOTS_MAX, Bitmap};
 pub use loader::{LoadError, Loader};
 pub use own_authors::{Delivery, OwnAuthors};
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use refusal::{read_refusals, write_refusals};
+pub use scan::Scan;
 pub use sync_points::SyncPoint;
 pub use winner::Winner;
 
 use self::{
-    authors::Authors,
-    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    authors::{Authors, CompactDot},
     expiries::Expiries,
     file_index::FileIndex,
     key_ages::KeyAges,
-    keys::Keys,
-    live_index::LiveIndex,
+    pages::{EntrySlot, LastUse, PagedEntry, Pages, Siblings, Slot, State},
     removals::Removals,
     ring::Ring,
-    sibling_index::SiblingIndex,
-    slab::Slab,
+    secret_hasher::SecretHasher,
     staged_changes::StagedChanges,
     sync_points::SyncPoints,
     value_cache::ValueCache,
@@ -122,12 +117,8 @@ pub struct Store {
     /// The idempotency log: requests that were executed already and may be retried.
     pub(crate) idempotency_log: IdempotencyLog,
     authors: Authors,
-    block_dots: u64,
-    /// The live dots of each author, by the author's number. Authors that never had a live event
-    /// may be missing at the end.
-    live_dots: Vec<LiveIndex>,
-    slots: Slab<EntrySlot>,
-    keys: Keys,
+    pages: Pages,
+    hasher: SecretHasher,
     key_ages: KeyAges,
     /// A key with more siblings than this is reported by [`Self::take_crowded`].
     siblings_max: usize,
@@ -135,10 +126,8 @@ pub struct Store {
     crowded: Vec<Key>,
     /// The updates of documents that steps have removed.
     removed_updates: Vec<Entry>,
-    /// Search indexes for keys with long chains of siblings.
-    sibling_indexes: OrderedMap<KeyNumber, SiblingIndex>,
     /// For each key whose winner is one of several counters: the sum that a plain read shows.
-    sums: OrderedMap<KeyNumber, StoredValue>,
+    sums: OrderedMap<Key, StoredValue>,
     expiries: Expiries,
     file_index: FileIndex,
     /// The bytes of the keys and values of all live entries, also of hidden ones and siblings.
@@ -148,7 +137,6 @@ pub struct Store {
     ring: Ring,
     /// The dots that the events of the live entries removed.
     removals: Removals,
-    /// The values in memory, in the order of their last use.
     value_cache: ValueCache,
     /// How many live entries have a value that is not in memory.
     evicted_count: usize,
@@ -179,15 +167,12 @@ impl Store {
             own_authors: OwnAuthors::default(),
             idempotency_log: IdempotencyLog::default(),
             authors: Authors::default(),
-            block_dots: block_dots.clamp(1, BLOCK_DOTS_MAX),
-            live_dots: Vec::new(),
-            slots: Slab::default(),
-            keys: Keys::new(hash_seed),
+            pages: Pages::new(block_dots.clamp(1, BLOCK_DOTS_MAX)),
+            hasher: SecretHasher::new(hash_seed),
             key_ages: KeyAges::default(),
             siblings_max,
             crowded: Vec::new(),
             removed_updates: Vec::new(),
-            sibling_indexes: OrderedMap::new(),
             sums: OrderedMap::new(),
             expiries: Expiries::default(),
             file_index: FileIndex::default(),
@@ -241,7 +226,7 @@ impl Store {
     pub fn status(&self, dot: &Dot) -> Status {
         if !self.vector.covers(dot) {
             Status::Unknown
-        } else if self.slot(dot).is_some_and(|slot| self.is_visible(slot)) {
+        } else if self.find_visible(dot).is_some() {
             Status::Live
         } else {
             Status::Removed
@@ -256,7 +241,7 @@ impl Store {
     /// Hashes a key with the secret seed of this store, so that nobody can choose keys that
     /// collide.
     pub fn hash(&self, key: &str) -> u64 {
-        self.keys.hash(key)
+        self.hasher.hash(key)
     }
 
     /// Returns the number of keys that have a value.
@@ -276,12 +261,12 @@ impl Store {
 
     /// Returns about how many bytes the live entries take in a session.
     pub fn size(&self) -> u64 {
-        self.live_bytes + ENTRY_BYTES * self.slots.len() as u64
+        self.live_bytes + ENTRY_BYTES * self.pages.len() as u64
     }
 
     /// Returns the number of live entries.
     pub(crate) fn entry_count(&self) -> usize {
-        self.slots.len()
+        self.pages.len()
     }
 
     /// Returns whether no key has a value.
@@ -292,12 +277,6 @@ impl Store {
     /// Returns whether no step is under way.
     pub fn is_idle(&self) -> bool {
         self.step.is_empty()
-    }
-
-    fn slot(&self, dot: &Dot) -> Option<Slot> {
-        self.live_dots
-            .get(self.authors.number(&dot.author)? as usize)?
-            .get(dot.n)
     }
 
     /// Returns the keys that have exceeded `siblings_max` siblings since the last call. Some may
@@ -311,88 +290,79 @@ impl Store {
         core::mem::take(&mut self.removed_updates)
     }
 
+    /// Returns the entry with a dot, whether or not readers see it.
+    fn find(&self, dot: &Dot) -> Option<PagedEntry<'_>> {
+        self.pages.find_dot(self.authors.find(dot)?)
+    }
+
+    fn find_visible(&self, dot: &Dot) -> Option<PagedEntry<'_>> {
+        self.find(dot).filter(|entry| self.is_visible(entry))
+    }
+
+    /// Returns an entry that one of the indexes, or the step under way, lists.
+    fn listed(&self, dot: CompactDot) -> PagedEntry<'_> {
+        self.pages.find_dot(dot).expect("a listed dot has an entry")
+    }
+
     /// Returns whether a key has too many siblings after the step under way.
-    fn is_crowded(&self, key: KeyNumber) -> bool {
-        // Counters are not counted: each author keeps its own. Most chains are shorter than the
-        // limit, so this is fast.
-        let is_sibling = |slot: &Slot| self.shows(*slot, true) && self.slots[*slot].kind != Kind::Counter;
-        let mut siblings = self.chain(key).filter(is_sibling);
-        siblings.nth(self.siblings_max).is_some()
+    fn is_crowded(&self, siblings: Siblings<'_>) -> bool {
+        // Counters are not counted: each author keeps its own.
+        let mut values = siblings.filter(|entry| self.shows(entry, true) && entry.kind != Kind::Counter);
+        values.nth(self.siblings_max).is_some()
     }
 
-    fn is_visible(&self, slot: Slot) -> bool {
-        self.slots[slot].is_visible(self.step.is_published)
+    fn is_visible(&self, entry: &EntrySlot) -> bool {
+        entry.is_visible(self.step.is_published)
     }
 
-    /// Iterates over the slots of a key's entries, the greatest rank first, including those that
-    /// readers do not see.
-    fn chain(&self, key: KeyNumber) -> impl Iterator<Item = Slot> + Clone {
-        self.chain_from(self.keys.get(key).head)
-    }
-
-    /// As [`Self::chain`], for the text of a key that may have no entries.
-    fn chain_of(&self, key: &str) -> impl Iterator<Item = Slot> + Clone + use<'_> {
-        self.chain_from(self.keys.find(key).map_or(NO_SLOT, |key| self.keys.get(key).head))
-    }
-
-    fn chain_from(&self, mut next: Slot) -> impl Iterator<Item = Slot> + Clone {
-        core::iter::from_fn(move || {
-            let slot = (next != NO_SLOT).then_some(next)?;
-            next = self.slots[slot].next;
-            Some(slot)
-        })
-    }
-
-    fn shown_entries(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {
-        self.chain(key)
-            .filter(|slot| self.is_shown(*slot))
-            .map(|slot| self.entry(slot))
-    }
-
-    fn entry(&self, slot: Slot) -> EntryRef<'_> {
-        let entry = &self.slots[slot];
-        let removes = self.removals.dots(entry.dot(), entry.removes);
+    fn entry<'a>(&'a self, stored: PagedEntry<'a>) -> EntryRef<'a> {
+        let removes = self.removals.dots(stored.dot(), stored.removes());
         EntryRef {
-            dot: self.authors.dot(entry.dot()),
-            key: &self.keys.get(entry.key).text,
-            value: &entry.value,
-            kind: entry.kind,
-            expires: entry.is_expiring.then(|| self.expiries.get(slot)).flatten(),
-            hlc: entry.hlc,
+            dot: self.authors.dot(stored.dot()),
+            key: stored.key(),
+            value: &stored.entry.value,
+            kind: stored.kind,
+            expires: self.expiries.of(&stored),
+            hlc: stored.hlc,
             removes: removes.map(|dot| self.authors.dot(dot)).collect(),
-            deferred: entry.is_deferred(),
-            persisted: entry.persisted,
+            deferred: stored.is_deferred(),
+            persisted: stored.is_persisted(),
         }
     }
 
-    /// Removes an entry from the indexes and adds the record of its event to the ring.
-    fn remove_entry(&mut self, slot: Slot) {
-        let entry = self.unlink(slot);
-        let removed = self.removals.dots(entry.dot(), entry.removes);
-        self.ring.push(entry.dot(), removed);
-        self.removals.remove(entry.dot(), entry.removes);
+    /// Notes that the step under way changes the key of an entry.
+    fn touch_key(&mut self, slot: Slot) {
+        if !self.pages.set_touched(slot, true) {
+            self.step.touched.push(self.pages.get(slot).dot());
+        }
     }
 
-    /// Adds an entry of the given key to the indexes.
-    fn insert(&mut self, key: KeyNumber, entry: &Entry, state: State, persisted: bool) -> Slot {
+    /// Adds an entry to the indexes.
+    fn insert(&mut self, entry: &Entry, state: State, persisted: bool) -> Slot {
         let dot = self.authors.compact(&entry.dot);
         let removed = entry.removes.iter().map(|dot| self.authors.compact(dot));
         let removes = self.removals.insert(dot, removed);
-        let slot = self.link(EntrySlot {
-            value: entry.value.clone(),
-            removes,
-            hlc: entry.hlc,
-            n: dot.n,
-            author: dot.author,
-            key,
-            next: NO_SLOT,
-            state,
-            kind: entry.kind,
-            persisted,
-            is_expiring: entry.expires.is_some(),
-        });
-        entry.expires.into_iter().for_each(|at| self.expiries.insert(slot, at));
+        let outranks = |other: &EntrySlot| (other.hlc, self.authors.dot(other.dot())) > (entry.hlc, entry.dot);
+        let stored = EntrySlot::new(entry, dot, state, persisted);
+        let slot = self.pages.insert(&entry.key, stored, removes, &outranks);
+        self.live_bytes += entry.key.len() as u64;
+        self.index_value(slot);
+        entry.expires.into_iter().for_each(|at| self.expiries.insert(dot, at));
         slot
+    }
+
+    /// Removes an entry from the indexes and adds the record of its event to the ring.
+    fn remove_entry(&mut self, dot: CompactDot) {
+        let entry = self.listed(dot);
+        let (slot, removes, is_expiring) = (entry.slot, entry.removes(), entry.is_expiring);
+        self.live_bytes -= entry.key().len() as u64;
+        self.unindex_value(slot);
+        self.pages.remove(slot);
+        if is_expiring {
+            self.expiries.remove(dot);
+        }
+        self.ring.push(dot, self.removals.dots(dot, removes));
+        self.removals.remove(dot, removes);
     }
 
     /// Adds the record of an event that was never live on this replica.
@@ -402,74 +372,40 @@ impl Store {
         ring.push(event, removes.iter().map(|dot| authors.compact(dot)));
     }
 
-    /// Adds an entry to the indexes.
-    fn link(&mut self, mut entry: EntrySlot) -> Slot {
-        let (key, dot) = (entry.key, entry.dot());
-        // The chain is sorted by descending rank.
-        let before = self.predecessor(key, entry.hlc, dot);
-        entry.next = before.map_or(self.keys.get(key).head, |before| self.slots[before].next);
-        self.live_bytes += self.keys.get(key).text.len() as u64;
-        let slot = self.slots.insert(entry);
-        self.index_value(slot);
-        match before {
-            Some(before) => self.slots[before].next = slot,
-            None => self.keys.get_mut(key).head = slot,
-        }
-        self.index_sibling(slot);
-        let author = dot.author as usize;
-        if self.live_dots.len() <= author {
-            self.live_dots
-                .resize_with(author + 1, || LiveIndex::new(self.block_dots));
-        }
-        self.live_dots[author].insert(dot.n, slot);
-        slot
-    }
-
-    /// Removes an entry from the indexes.
-    fn unlink(&mut self, slot: Slot) -> EntrySlot {
-        let EntrySlot { key, hlc, .. } = self.slots[slot];
-        // Most keys have one entry. It needs no search.
-        let is_first = self.keys.get(key).head == slot;
-        let before = (!is_first).then(|| self.predecessor(key, hlc, self.slots[slot].dot()));
-        self.unindex_value(slot);
-        let entry = self.slots.remove(slot);
-        if entry.is_expiring {
-            self.expiries.remove(slot);
-        }
-        self.live_bytes -= self.keys.get(key).text.len() as u64;
-        self.live_dots[entry.author as usize].remove(entry.n);
-        self.unindex_sibling(&entry);
-        match before.flatten() {
-            Some(before) => self.slots[before].next = entry.next,
-            None if entry.next == NO_SLOT => self.keys.remove(key),
-            None => self.keys.get_mut(key).head = entry.next,
-        }
-        entry
-    }
-
     /// Adds the value of an entry to the counts, the index of files and the cache.
     fn index_value(&mut self, slot: Slot) {
-        let entry = &self.slots[slot];
+        let entry = self.pages.get(slot);
         self.live_bytes += entry.value.len() as u64;
         self.evicted_count += usize::from(entry.value.loaded().is_none());
         self.deferred_count += usize::from(entry.is_deferred());
         self.hollow_count += usize::from(entry.value.is_hollow());
-        self.file_index.set(entry.value.file(), slot, true);
-        self.value_cache.add(slot, entry);
+        self.file_index.set(&entry, true);
+        if self.value_cache.add(&entry) {
+            self.pages.mark_used(slot);
+        }
     }
 
     /// Reverses [`Self::index_value`].
     fn unindex_value(&mut self, slot: Slot) {
-        let entry = &self.slots[slot];
+        let entry = self.pages.get_mut(slot);
         self.live_bytes -= entry.value.len() as u64;
         self.evicted_count -= usize::from(entry.value.loaded().is_none());
         self.deferred_count -= usize::from(entry.is_deferred());
         self.hollow_count -= usize::from(entry.value.is_hollow());
-        self.file_index.set(entry.value.file(), slot, false);
-        self.value_cache.remove(slot, entry);
+        self.file_index.set(entry, false);
+        self.value_cache.remove(entry);
         if !self.lost.is_empty() {
             self.lost.remove(&self.authors.dot(entry.dot()));
         }
+    }
+
+    /// Gives an entry another form of its value.
+    fn replace_value(&mut self, slot: Slot, value: StoredValue, persisted: bool) {
+        self.unindex_value(slot);
+        let entry = self.pages.get_mut(slot);
+        entry.value = value;
+        entry.last_use = LastUse::unused(persisted);
+        self.index_value(slot);
     }
 }
 
@@ -495,10 +431,10 @@ impl KeyView {
     }
 }
 
-/// Returns a number that is different for each slot and looks random, so that sums of several are
-/// different, too (the finalizer of SplitMix64).
-fn mix(slot: Slot) -> u64 {
-    let mixed = (u64::from(slot) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+/// Returns a number for a dot that looks random, so that the sums of different dots differ (the
+/// finalizer of SplitMix64).
+fn mix(CompactDot { author, n }: CompactDot) -> u64 {
+    let mixed = (u64::from(author).reverse_bits() ^ n).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed ^ (mixed >> 27)
 }

@@ -6,7 +6,10 @@
 
 use alloc::vec::Vec;
 
-use super::{HASHED_BYTES_PER_UNIT, Scan, Store, entry_slot::Slot};
+use super::{
+    HASHED_BYTES_PER_UNIT, Scan, Store,
+    pages::{LastUse, Slot},
+};
 use crate::{
     budget::Budget,
     causality::{Entry, Key, StoredValue, Value, VersionVector},
@@ -17,13 +20,18 @@ use crate::{
 impl Store {
     /// Notes that the value of an entry is on the disk. From then on the value can be evicted.
     pub fn mark_persisted(&mut self, dot: &Dot) {
-        let is_new = |slot: &Slot| !self.slots[*slot].persisted && self.slots[*slot].value.loaded().is_some();
-        let Some(slot) = self.slot(dot).filter(is_new) else {
+        let entry = self
+            .find(dot)
+            .filter(|entry| !entry.is_persisted() && entry.value.loaded().is_some());
+        let Some(slot) = entry.map(|entry| entry.slot) else {
             return;
         };
-        self.value_cache.remove(slot, &self.slots[slot]);
-        self.slots[slot].persisted = true;
-        self.value_cache.add(slot, &self.slots[slot]);
+        let entry = self.pages.get_mut(slot);
+        self.value_cache.remove(entry);
+        entry.last_use = LastUse::unused(true);
+        if self.value_cache.add(entry) {
+            self.pages.mark_used(slot);
+        }
     }
 
     /// Returns whether all values are in memory.
@@ -63,26 +71,20 @@ impl Store {
     /// Puts back a missing value that arrived from a peer. Returns the entry, which has to be
     /// written to the disk again, and the hash and length that stood in place of the value.
     pub(super) fn restore_value(&mut self, dot: &Dot, value: Value) -> Option<(Entry, StoredValue)> {
-        let evicted = self.slots[self.slot(dot)?].value.clone();
+        let evicted = self.find(dot)?.value.clone();
         let slot = self.reload(dot, value, false)?;
-        Some((self.entry(slot).into(), evicted))
+        Some((self.entry(self.pages.get(slot)).into(), evicted))
     }
 
-    pub(super) fn reload(&mut self, dot: &Dot, value: Value, persisted: bool) -> Option<Slot> {
-        let slot = self.slot(dot)?;
-        let entry = &mut self.slots[slot];
+    fn reload(&mut self, dot: &Dot, value: Value, persisted: bool) -> Option<Slot> {
+        let value = StoredValue::Loaded(value);
         // Values are compared by length and hash where one of them is not in memory.
-        if entry.value.loaded().is_some() || entry.value != StoredValue::Loaded(Value::clone(&value)) {
-            return None;
-        }
-        self.evicted_count -= 1;
-        self.recovery_count += u64::from(self.lost.remove(dot) || entry.is_deferred());
-        self.deferred_count -= usize::from(entry.is_deferred());
-        entry.value = value.into();
-        entry.persisted = persisted;
-        self.hollow_count += usize::from(entry.value.is_hollow());
-        self.file_index.set(entry.value.file(), slot, true);
-        self.value_cache.add(slot, &self.slots[slot]);
+        let entry = self
+            .find(dot)
+            .filter(|entry| entry.value.loaded().is_none() && entry.value == value)?;
+        let slot = entry.slot;
+        self.recovery_count += u64::from(entry.is_deferred() || self.lost.contains(dot));
+        self.replace_value(slot, value, persisted);
         Some(slot)
     }
 
@@ -100,8 +102,7 @@ impl Store {
     }
 
     pub(crate) fn is_deferred(&self, dot: &Dot) -> bool {
-        let is_deferred = |slot| self.is_visible(slot) && self.slots[slot].is_deferred();
-        self.deferred_count > 0 && self.slot(dot).is_some_and(is_deferred)
+        self.deferred_count > 0 && self.find_visible(dot).is_some_and(|entry| entry.is_deferred())
     }
 
     /// Returns the live entries between two vectors whose values are missing.
@@ -119,10 +120,8 @@ impl Store {
 
     /// Returns the length in bytes of a live entry's value, if the value is not in memory.
     pub(crate) fn evicted_len(&self, dot: &Dot) -> Option<usize> {
-        let slot = self.slot(dot).filter(|slot| self.is_visible(*slot))?;
-        Some(&self.slots[slot].value)
-            .filter(|value| value.loaded().is_none())
-            .map(StoredValue::len)
+        let value = &self.find_visible(dot)?.entry.value;
+        value.loaded().is_none().then(|| value.len())
     }
 
     /// Searches about `keys_max` keys after the key `after` for live entries whose values have yet
@@ -138,15 +137,16 @@ impl Store {
             gt: after,
             ..Scan::default()
         };
-        for (count, key) in (1..).zip(self.keys.scan(&scan)) {
-            let mut wants_more = count < keys_max;
-            for slot in self.chain(key) {
-                if self.is_visible(slot) && self.slots[slot].is_deferred() {
-                    wants_more &= visit(self.authors.dot(self.slots[slot].dot()));
+        for (count, siblings) in (1..).zip(self.pages.keys(&scan)) {
+            let (mut wants_more, mut key) = (count < keys_max, "");
+            for entry in siblings {
+                key = entry.key();
+                if self.is_visible(&entry) && entry.is_deferred() {
+                    wants_more &= visit(self.authors.dot(entry.dot()));
                 }
             }
             if !wants_more {
-                return Some(self.keys.get(key).text.clone());
+                return Some(key.into());
             }
         }
         None
@@ -155,8 +155,8 @@ impl Store {
     /// Marks the values of these entries as recently used.
     pub fn touch<'a>(&mut self, dots: impl IntoIterator<Item = &'a Dot>) {
         for dot in dots {
-            if let Some(slot) = self.slot(dot) {
-                self.value_cache.touch(slot);
+            if let Some(entry) = self.find(dot).filter(|entry| entry.last_use.is_evictable()) {
+                self.pages.mark_used(entry.slot);
             }
         }
     }
@@ -164,11 +164,12 @@ impl Store {
     /// Evicts the least recently used values until the limits hold. Stops after the work of about
     /// `budget` entries. Returns whether the limits hold, as far as values can be evicted.
     pub fn evict(&mut self, budget: &mut Budget) -> bool {
-        while let Some(slot) = self.value_cache.pop_excess() {
-            let entry = &mut self.slots[slot];
-            budget.spend(1 + entry.value.len() / HASHED_BYTES_PER_UNIT);
-            entry.evict();
-            self.evicted_count += 1;
+        while self.value_cache.exceeds_limits()
+            && let Some(slot) = self.pages.least_recently_used()
+        {
+            let content_id = self.pages.get(slot).value.content_id();
+            budget.spend(1 + content_id.length as usize / HASHED_BYTES_PER_UNIT);
+            self.replace_value(slot, StoredValue::Evicted(content_id.into()), true);
             if budget.is_spent() {
                 return false;
             }

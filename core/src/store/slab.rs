@@ -57,11 +57,6 @@ impl<T> Slab<T> {
         at.checked_mul(PAGE_ITEMS as u32).expect(FITS) + offset as u32
     }
 
-    pub(super) fn get_mut(&mut self, at: u32) -> Option<&mut T> {
-        let (page, offset) = split(at);
-        self.pages.get_mut(page)?.items.get_mut(offset)?.as_mut()
-    }
-
     pub(super) fn remove(&mut self, at: u32) -> T {
         let (at, offset) = split(at);
         let page = &mut self.pages[at];
@@ -172,7 +167,6 @@ mod tests {
                 assert_eq!(slab[at], item);
                 assert_eq!(slab.remove(at), item);
                 model.remove(&at);
-                assert_eq!(slab.get_mut(at), None);
             } else if grows {
                 let at = slab.insert(step);
                 assert_eq!(model.insert(at, step), None, "the new item's place was vacant");

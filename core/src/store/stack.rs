@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::mem;
 
-/// The number of items in a chunk: 4 KiB of 32-bit numbers. Chunks are small because glibc's
+/// The number of items in a chunk: 16 KiB of dots. Chunks are small because glibc's
 /// allocator consolidates everything that was freed lately when it gets back 64 KiB at once. That
 /// would take ten milliseconds at the end of a long step.
 const CHUNK_ITEMS: usize = 1_024;

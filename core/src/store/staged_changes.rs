@@ -2,13 +2,9 @@
 
 use alloc::vec::Vec;
 
-use super::{
-    Batch, Change, Totals,
-    entry_slot::{KeyNumber, Slot},
-    stack::Stack,
-};
+use super::{Batch, Change, Totals, authors::CompactDot, stack::Stack};
 use crate::{
-    causality::{Frontier, StoredValue},
+    causality::{Frontier, Key, StoredValue},
     ordered::OrderedMap,
     time::Timestamp,
 };
@@ -16,18 +12,18 @@ use crate::{
 /// The changes of the step under way. None of them is visible yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StagedChanges {
-    pub(super) added: Stack<Slot>,
-    pub(super) removed: Stack<Slot>,
+    pub(super) added: Stack<CompactDot>,
+    pub(super) removed: Stack<CompactDot>,
     /// The added entries that are successors.
-    pub(super) successors: Vec<Slot>,
-    /// The keys that the step changes, each once.
-    pub(super) touched: Stack<KeyNumber>,
+    pub(super) successors: Vec<CompactDot>,
+    /// An entry of each key that the step changes.
+    pub(super) touched: Stack<CompactDot>,
     pub(super) batch: Batch,
     pub(super) frontier: Option<Frontier>,
     pub(super) changes: Vec<Change>,
     /// The keys whose sum of counters changes with the step, and the new sum. `None` if the key
     /// needs no stored sum after the step.
-    pub(super) sums: OrderedMap<KeyNumber, Option<StoredValue>>,
+    pub(super) sums: OrderedMap<Key, Option<StoredValue>>,
     /// How many of the touched keys have been compared. Nothing may be added to the step after the
     /// first comparison.
     pub(super) compared: usize,

@@ -119,7 +119,7 @@ impl Store {
                     let live = self
                         .authors
                         .number(&author)
-                        .and_then(|at| self.live_dots.get(at as usize));
+                        .and_then(|at| self.pages.live_dots().get(at as usize));
                     entries += live.map_or(0, |live| {
                         live.range(self.sync_points.vector.get(&author), n).count() as u64
                     });
@@ -154,7 +154,7 @@ impl Store {
             counts: self.vector.beyond(&sync_points.vector).collect(),
             frontier: self.frontier.clone(),
             size,
-            entries: (self.slots.len() - self.step.batch.removed.len()) as u64,
+            entries: (self.pages.len() - self.step.batch.removed.len()) as u64,
         });
         true
     }

@@ -3,14 +3,12 @@
 use alloc::vec::Vec;
 
 use super::{
-    Bitmap, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
-    authors::CompactDot,
-    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot},
-    is_same_allocation, mix,
+    Bitmap, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner, is_same_allocation, mix,
+    pages::{EntrySlot, PagedEntry, Siblings, Walk},
 };
 use crate::{
     causality::{
-        Context, Dots, Entry, EntryRef, Key, Kind, LentEntry, StoredValue,
+        Context, Dots, Entry, EntryRef, Kind, LentEntry, StoredValue,
         counter::{self, Sum},
         distinct, subtract_ends,
     },
@@ -22,29 +20,25 @@ impl Store {
     /// is the sibling with the greatest (timestamp, dot), the same on every replica. If it is a
     /// counter, the value is the sum of all counters of the key.
     pub fn winner(&self, key: &str) -> Option<(Dot, &StoredValue)> {
-        let key = self.keys.find(key)?;
-        let winner = self.chain(key).find(|slot| self.is_shown(*slot))?;
-        Some((
-            self.authors.dot(self.slots[winner].dot()),
-            self.visible_value(key, winner),
-        ))
+        let winner = self.pages.find_key(key).find(|entry| self.is_shown(entry))?;
+        Some((self.authors.dot(winner.dot()), self.visible_value(winner)))
     }
 
     /// Returns the sum of all live counters under a key, or `None` if there are none.
     pub fn sum(&self, key: &str) -> Option<StoredValue> {
-        self.sum_of(self.keys.find(key)?, self.step.is_published)
+        self.sum_of(self.pages.find_key(key), self.step.is_published)
     }
 
     /// Iterates over the live entries of a key by rank. That includes hidden ones.
     pub fn live_siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        let slots = self.chain_of(key);
-        slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+        let siblings = self.pages.find_key(key).filter(|entry| self.is_visible(entry));
+        siblings.map(|entry| self.entry(entry))
     }
 
     /// Iterates over the entries of a key that readers see, the winner first.
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        let slots = self.chain_of(key);
-        slots.filter(|slot| self.is_shown(*slot)).map(|slot| self.entry(slot))
+        let siblings = self.pages.find_key(key).filter(|entry| self.is_shown(entry));
+        siblings.map(|entry| self.entry(entry))
     }
 
     /// Returns the live entries of a plain key by rank, each subtotal less the amount that has
@@ -62,10 +56,8 @@ impl Store {
 
     /// Iterates over the dots of a key's live entries, the winner's first.
     pub fn dots(&self, key: &str) -> impl Iterator<Item = Dot> {
-        let slots = self.chain_of(key);
-        slots
-            .filter(|slot| self.is_shown(*slot))
-            .map(|slot| self.authors.dot(self.slots[slot].dot()))
+        let siblings = self.pages.find_key(key).filter(|entry| self.is_shown(entry));
+        siblings.map(|entry| self.authors.dot(entry.dot()))
     }
 
     /// Returns the current moment. A later [`Self::scan`] tells which keys got their values after
@@ -81,22 +73,20 @@ impl Store {
     pub fn scan<'a>(
         &'a self,
         scan: &Scan<'_>,
-    ) -> impl Iterator<Item = (&'a Key, (Dot, &'a StoredValue), usize, Moment)> + use<'a> {
-        self.keys.scan(scan).filter_map(|key| {
-            let mut slots = self.chain(key).filter(|slot| self.is_shown(*slot));
-            let winner = slots.next()?;
-            let siblings = if slots.next().is_none() {
-                1
-            } else {
-                self.distinct_values(key, self.step.is_published)
+    ) -> impl Iterator<Item = (&'a str, (Dot, &'a StoredValue), usize, Moment)> + use<'a> {
+        self.pages.keys(scan).filter_map(|siblings| {
+            let mut shown = siblings.clone().filter(|entry| self.is_shown(entry));
+            let winner = shown.next()?;
+            let count = match shown.next() {
+                None => 1,
+                Some(_) => self.distinct_values(siblings, self.step.is_published),
             };
-            let dot = self.authors.dot(self.slots[winner].dot());
-            let since = self.key_ages.created_at(key);
+            let (key, dot) = (winner.key(), self.authors.dot(winner.dot()));
             Some((
-                &self.keys.get(key).text,
-                (dot, self.visible_value(key, winner)),
-                siblings,
-                since,
+                key,
+                (dot, self.visible_value(winner)),
+                count,
+                self.key_ages.created_at(key),
             ))
         })
     }
@@ -107,69 +97,53 @@ impl Store {
         let live_index = self
             .authors
             .number(&author)
-            .and_then(|author| self.live_dots.get(author as usize));
+            .and_then(|author| self.pages.live_dots().get(author as usize));
         let mut range = live_index.map(|live_index| live_index.range(after, upto));
-        let slots = core::iter::from_fn(move || range.as_mut()?.next());
-        slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+        let entries = core::iter::from_fn(move || Some(self.pages.get(range.as_mut()?.next()?)));
+        entries
+            .filter(|entry| self.is_visible(entry))
+            .map(|entry| self.entry(entry))
     }
 
     /// Returns the key of a live entry.
-    pub fn key_of(&self, dot: &Dot) -> Option<&Key> {
-        let slot = self.slot(dot).filter(|slot| self.is_visible(*slot))?;
-        Some(&self.keys.get(self.slots[slot].key).text)
+    pub fn key_of(&self, dot: &Dot) -> Option<&str> {
+        Some(self.find_visible(dot)?.key())
     }
 
     /// Returns the dots that a dead event removed, or `None` if its record has left the ring.
     pub fn record(&self, dot: &Dot) -> Option<Dots> {
-        let (author, n) = (self.authors.number(&dot.author)?, dot.n);
-        let removed = self.ring.get(CompactDot { author, n })?;
+        let removed = self.ring.get(self.authors.find(dot)?)?;
         Some(removed.map(|dot| self.authors.dot(dot)).collect())
     }
 
     /// Iterates over the live entries of a range of keys in key order, by rank within each key.
     /// That includes hidden ones.
     pub fn entries<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
-        let slots = self.keys.scan(scan).flat_map(|key| self.chain(key));
-        slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+        let mut keys = self.pages.keys(scan);
+        let mut siblings = keys.next();
+        let entries = core::iter::from_fn(move || {
+            loop {
+                match siblings.as_mut()?.next() {
+                    None => siblings = keys.next(),
+                    entry => return entry,
+                }
+            }
+        });
+        entries
+            .filter(|entry| self.is_visible(entry))
+            .map(|entry| self.entry(entry))
     }
 
-    /// Like [`Self::entries`], with only the parts that reading a row needs.
-    pub(crate) fn lend<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = LentEntry<'a>> + use<'a> {
-        let mut keys = self.keys.scan(scan);
-        let mut next = None;
-        core::iter::from_fn(
-            #[inline(always)]
-            move || {
-                loop {
-                    let (key, slot) = match next.take() {
-                        Some(sibling) => sibling,
-                        None => keys
-                            .next()
-                            .map(|key| self.keys.get(key))
-                            .map(|key| (&key.text, key.head))?,
-                    };
-                    if slot == NO_SLOT {
-                        continue;
-                    }
-                    let entry = &self.slots[slot];
-                    next = (entry.next != NO_SLOT).then_some((key, entry.next));
-                    if entry.is_visible(self.step.is_published) {
-                        return Some(LentEntry {
-                            dot: self.authors.dot(entry.dot()),
-                            key,
-                            value: &entry.value,
-                            expires: entry.is_expiring.then(|| self.expiries.get(slot)).flatten(),
-                            hlc: entry.hlc,
-                        });
-                    }
-                }
-            },
-        )
+    /// Like [`Self::entries`], with only the parts that reading a row needs. In reverse, the
+    /// siblings of a key are reversed, too.
+    pub(crate) fn lend(&self, scan: &Scan<'_>) -> Lender<'_> {
+        let walk = self.pages.entries(scan);
+        Lender { store: self, walk }
     }
 
     /// Like [`Self::entries`], for those that readers see.
     pub fn shown<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
-        self.keys.scan(scan).flat_map(|key| self.shown_entries(key))
+        self.entries(scan).filter(|entry| !self.is_expired(entry.expires))
     }
 
     /// Returns how many records of dead events were ever added to the ring.
@@ -195,7 +169,7 @@ impl Store {
         let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 contents");
         hasher.update(&self.frontier.digest().to_le_bytes());
         let indexes = (0..)
-            .zip(&self.live_dots)
+            .zip(self.pages.live_dots())
             .filter(|(_, live_index)| !live_index.is_empty());
         let mut authors: Vec<_> = indexes
             .map(|(author, live_index)| (self.authors.id(author), live_index))
@@ -212,7 +186,7 @@ impl Store {
 
     /// Returns the number of consecutive dots of one author in a block.
     pub fn block_dots(&self) -> u64 {
-        self.block_dots
+        self.pages.block_dots()
     }
 
     /// Iterates over the blocks with live dots: author, index of the block, and a bitmap of the
@@ -221,7 +195,7 @@ impl Store {
     pub fn blocks(&self, after: Option<(AuthorId, u64)>) -> impl Iterator<Item = (AuthorId, u64, Bitmap)> + '_ {
         let after = after.and_then(|(author, index)| Some((self.authors.number(&author)?, index + 1)));
         let (first, from) = after.unwrap_or_default();
-        let indexes = (first..).zip(self.live_dots.iter().skip(first as usize));
+        let indexes = (first..).zip(self.pages.live_dots().iter().skip(first as usize));
         indexes.flat_map(move |(author, live_index)| {
             let blocks = live_index.blocks(if author == first { from } else { 0 });
             blocks.map(move |(index, live)| (self.authors.id(author), index, live))
@@ -229,117 +203,121 @@ impl Store {
     }
 
     /// Returns the value that a plain read of a key shows, given its winner.
-    pub(super) fn visible_value(&self, key: KeyNumber, winner: Slot) -> &StoredValue {
-        let entry = &self.slots[winner];
+    fn visible_value<'a>(&'a self, winner: PagedEntry<'a>) -> &'a StoredValue {
         // A single counter is its own sum and is not in `sums`.
-        let sum = if entry.kind == Kind::Value {
+        let sum = if winner.kind == Kind::Value {
             None
-        } else if let Some(sum) = self.step.sums.get(&key).filter(|_| self.step.is_published) {
+        } else if let Some(sum) = self.step.sums.get(winner.key()).filter(|_| self.step.is_published) {
             sum.as_ref()
         } else {
-            self.sums.get(&key)
+            self.sums.get(winner.key())
         };
-        sum.unwrap_or(&entry.value)
+        sum.unwrap_or(&winner.entry.value)
     }
 
     /// Returns how a key reads before or after the step under way. If it shows the sum of several
     /// counters, also returns the sum.
-    pub(super) fn key_view(&self, key: KeyNumber, after_step: bool) -> (KeyView, Option<StoredValue>) {
-        let (mut next, mut winner) = (self.keys.get(key).head, None);
-        while next != NO_SLOT {
-            let (entry, is_shown) = (&self.slots[next], self.shows(next, after_step));
-            next = entry.next;
-            if is_shown {
-                let Some(winner): Option<&EntrySlot> = winner else {
-                    winner = Some(entry);
-                    continue;
-                };
-                let siblings = self.distinct_values(key, after_step);
-                let sum = self.shown_sum(key, winner, after_step);
-                let visible = self.to_winner(winner, sum.as_ref());
-                let slots = self.chain(key).filter(|slot| self.shows(*slot, after_step));
-                let siblings_hash = match siblings {
-                    0 | 1 => 0,
-                    _ => slots.fold(0_u64, |siblings_hash, slot| siblings_hash.wrapping_add(mix(slot))),
-                };
-                let view = KeyView {
-                    winner: visible,
-                    siblings,
-                    siblings_hash,
-                };
-                return (view, sum);
-            }
+    pub(super) fn key_view(&self, siblings: Siblings<'_>, after_step: bool) -> (KeyView, Option<StoredValue>) {
+        let mut shown = self.shown_siblings(siblings.clone(), after_step);
+        let Some(winner) = shown.next() else {
+            return Default::default();
+        };
+        let (mut has_others, mut hash) = (false, mix(winner.dot()));
+        for other in shown {
+            has_others = true;
+            hash = hash.wrapping_add(mix(other.dot()));
         }
-        let siblings = usize::from(winner.is_some());
-        let sum = winner.and_then(|winner| self.shown_sum(key, winner, after_step));
-        let visible = winner.and_then(|winner| self.to_winner(winner, sum.as_ref()));
+        let sum = (winner.kind == Kind::Counter).then(|| self.sum_of(siblings.clone(), after_step));
+        let sum = sum.flatten().filter(|sum| !is_same_allocation(sum, &winner.value));
+        let count = if has_others {
+            self.distinct_values(siblings, after_step)
+        } else {
+            1
+        };
         let view = KeyView {
-            winner: visible,
-            siblings,
-            siblings_hash: 0,
+            winner: Some(Winner {
+                dot: self.authors.dot(winner.dot()),
+                time: winner.hlc,
+                value: sum.as_ref().unwrap_or(&winner.value).clone(),
+            }),
+            siblings: count,
+            siblings_hash: if count > 1 { hash } else { 0 },
         };
         (view, sum)
     }
 
-    /// Returns the sum that a key shows in place of its winner's value, if any.
-    fn shown_sum(&self, key: KeyNumber, winner: &EntrySlot, after_step: bool) -> Option<StoredValue> {
-        let sum = (winner.kind == Kind::Counter).then(|| self.sum_of(key, after_step))?;
-        sum.filter(|sum| !is_same_allocation(sum, &winner.value))
-    }
-
-    pub(super) fn to_winner(&self, winner: &EntrySlot, sum: Option<&StoredValue>) -> Option<Winner> {
-        let value = sum.unwrap_or(&winner.value).clone();
-        let dot = self.authors.dot(winner.dot());
-        Some(Winner {
-            dot,
-            time: winner.hlc,
-            value,
-        })
-    }
-
     /// Returns the sum of a key's counters before or after the step under way. The sum of a single
     /// counter shares its bytes.
-    pub(super) fn sum_of(&self, key: KeyNumber, after_step: bool) -> Option<StoredValue> {
+    fn sum_of(&self, siblings: Siblings<'_>, after_step: bool) -> Option<StoredValue> {
         let mut counters = self
-            .shown_slots(key, after_step)
+            .shown_siblings(siblings.clone(), after_step)
             .filter(|entry| entry.kind == Kind::Counter);
         let first = &counters.next()?.value;
-        let live = self.chain(key).filter(|slot| self.slots[*slot].is_visible(after_step));
-        if live.clone().any(|slot| self.is_end(slot) || self.may_be_revival(slot)) {
-            let live = Vec::from_iter(live.map(|slot| Entry::from(self.entry(slot))));
+        let live = siblings.filter(|entry| entry.is_visible(after_step));
+        if live
+            .clone()
+            .any(|entry| self.is_end(&entry) || self.may_be_revival(entry))
+        {
+            let live = Vec::from_iter(live.map(|entry| Entry::from(self.entry(entry))));
             return counter::sum(&subtract_ends(live.iter())).map(|sum| counter::encode(sum).into());
         }
         let Some(second) = counters.next() else {
             return Some(first.clone());
         };
         let mut sum = Sum::default();
-        for value in [first, &second.value]
-            .into_iter()
-            .chain(counters.map(|entry| &entry.value))
-        {
-            sum.add_stored(value);
-        }
+        sum.add_stored(first);
+        sum.add_stored(&second.value);
+        counters.for_each(|entry| sum.add_stored(&entry.value));
         Some(counter::encode(sum.get()).into())
     }
 
-    fn may_be_revival(&self, slot: Slot) -> bool {
-        let entry = &self.slots[slot];
-        self.removals.dots(entry.dot(), entry.removes).nth(2).is_some()
+    fn may_be_revival(&self, entry: PagedEntry<'_>) -> bool {
+        self.removals.dots(entry.dot(), entry.removes()).nth(2).is_some()
     }
 
-    fn shown_slots(&self, key: KeyNumber, after_step: bool) -> impl Iterator<Item = &EntrySlot> + Clone {
-        let slots = self.chain(key).filter(move |slot| self.shows(*slot, after_step));
-        slots.map(|slot| &self.slots[slot])
+    fn shown_siblings<'a>(
+        &self,
+        siblings: Siblings<'a>,
+        after_step: bool,
+    ) -> impl Iterator<Item = &'a EntrySlot> + Clone {
+        let entries = siblings.map(|paged| paged.entry);
+        entries.filter(move |entry| self.shows(entry, after_step))
     }
 
     /// Returns the number of different values of a key before or after the step under way. All
     /// counters together count as one.
-    pub(super) fn distinct_values(&self, key: KeyNumber, after_step: bool) -> usize {
+    fn distinct_values(&self, siblings: Siblings<'_>, after_step: bool) -> usize {
+        let sum = self.sum_of(siblings.clone(), after_step);
         let values = self
-            .shown_slots(key, after_step)
+            .shown_siblings(siblings, after_step)
             .filter(|entry| entry.kind == Kind::Value);
-        let sum = self.sum_of(key, after_step);
         let stored = values.take(SIBLINGS_COUNTED_MAX).map(|entry| &entry.value);
         distinct(stored.chain(&sum)).len()
+    }
+}
+
+/// See [`Store::lend`].
+pub(crate) struct Lender<'a> {
+    store: &'a Store,
+    walk: Walk<'a>,
+}
+
+impl<'a> Lender<'a> {
+    /// Appends up to so many further entries to a list.
+    pub(crate) fn lend_to(&mut self, list: &mut Vec<LentEntry<'a>>, count: usize) {
+        let (store, end) = (self.store, list.len() + count);
+        while list.len() < end
+            && let Some(stored) = self.walk.next()
+        {
+            if stored.is_visible(store.step.is_published) {
+                list.push(LentEntry {
+                    dot: store.authors.dot(stored.dot()),
+                    key: stored.key(),
+                    value: &stored.entry.value,
+                    expires: store.expiries.of(&stored),
+                    hlc: stored.hlc,
+                });
+            }
+        }
     }
 }

@@ -19,7 +19,7 @@ impl Subscriber {
     pub fn new(replica: &Replica) -> Self {
         let all = Scan::default();
         let items = replica.scan(&all);
-        let items = items.map(|item| (item.key.clone(), (item.value.clone(), item.siblings)));
+        let items = items.map(|item| (item.key.into(), (item.value.clone(), item.siblings)));
         Self { state: items.collect() }
     }
 
@@ -55,7 +55,7 @@ impl Subscriber {
         let reported = self
             .state
             .iter()
-            .map(|(key, (value, siblings))| (key, value, *siblings));
+            .map(|(key, (value, siblings))| (key.as_str(), value, *siblings));
         let all = Scan::default();
         let items = replica.scan(&all);
         reported.eq(items.map(|item| (item.key, item.value, item.siblings)))

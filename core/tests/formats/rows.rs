@@ -74,7 +74,7 @@ fn entries(may_prune: bool) -> Vectors {
         .into_iter()
         .for_each(|call| drop(write_with(&mut driver, [call], may_prune)));
     let entries = driver.replica.store().entries(&Scan::default());
-    let entries = entries.filter_map(|entry| Some((entry.key.as_str().replace('\0', "·"), hex(entry.value.loaded()?))));
+    let entries = entries.filter_map(|entry| Some((entry.key.replace('\0', "·"), hex(entry.value.loaded()?))));
     let mut actual: Vectors = entries.collect();
     actual.insert(
         "merged".into(),

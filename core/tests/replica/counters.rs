@@ -40,7 +40,7 @@ fn count(driver: &mut Driver, amount: i64) {
 /// Returns the counter's value, after checking that `get`, `scan` and `siblings` agree on it.
 fn read(driver: &Driver) -> Option<i64> {
     let value = driver.replica.get(KEY);
-    let scanned = driver.replica.scan(&Scan::default()).find(|item| &**item.key == KEY);
+    let scanned = driver.replica.scan(&Scan::default()).find(|item| item.key == KEY);
     assert_eq!(scanned.map(|item| item.value), value);
     let siblings = driver.replica.siblings(KEY).values;
     assert_eq!(siblings.first().map(|sibling| &sibling.value), value);

@@ -35,7 +35,7 @@ impl VisibleState {
         let all = Scan::default();
         let values = replica.scan(&all).flat_map(|item| {
             let siblings = replica.siblings(item.key).values.into_iter();
-            siblings.map(|sibling| (item.key.clone(), sibling.dot, sibling.value))
+            siblings.map(|sibling| (item.key.into(), sibling.dot, sibling.value))
         });
         Self {
             values: values.collect(),

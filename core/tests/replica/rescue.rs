@@ -36,7 +36,7 @@ fn values(replica: &Replica) -> BTreeMap<String, Vec<u8>> {
         body.loaded().expect("the value is in memory").to_vec()
     };
     let all = Scan::default();
-    let keys = replica.scan(&all).map(|item| item.key.clone());
+    let keys = replica.scan(&all).map(|item| Key::from(item.key));
     keys.map(|key| (key.to_string(), read(&key))).collect()
 }
 

@@ -55,7 +55,7 @@ impl Source for CountingSource<'_> {
     }
 
     fn key_of(&self, dot: &Dot) -> Option<Key> {
-        self.store.key_of(dot).cloned()
+        self.store.key_of(dot).map(Key::from)
     }
 }
 

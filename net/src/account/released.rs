@@ -59,7 +59,7 @@ impl Account {
             replica
                 .scan(&scan)
                 .take(NOTES_MAX)
-                .map(|item| item.key.clone())
+                .map(|item| item.key.into())
                 .collect()
         });
         if keys.is_empty() {

@@ -1,12 +1,12 @@
 //! Compares the reports of the mailboxes with the replica.
 
 use gossipstore_core::{
-    causality::{Key, VersionVector},
+    causality::VersionVector,
     id::{AuthorId, Dot},
     membership::Names,
     ordered::OrderedSet,
     replica::Rights,
-    rows::RowKey,
+    rows::{RowKey, collection_prefix},
 };
 
 use super::{Phase, SharedReplica, State};
@@ -42,7 +42,12 @@ impl SharedReplica {
         let state = self.lock();
         let store = state.replica.store();
         let mut rows = OrderedSet::new();
-        let mut add = |key: &Key| rows.extend(RowKey::of(key).filter(|row| row.collection() == collection));
+        let prefix = collection_prefix(collection);
+        let mut add = |key: &str| {
+            if key.starts_with(&prefix) {
+                rows.extend(RowKey::of(&key.into()));
+            }
+        };
         let own = state.copied().map(|(author, copied)| (author, copied, u64::MAX));
         for (author, copied, last) in own.chain(state.uncopied_imports()) {
             let last = last.min(store.vector().get(&author));

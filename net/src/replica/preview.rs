@@ -53,7 +53,7 @@ impl TrackedPreview {
         };
         if valid.is_none() {
             for entry in store.expiring_until(preview.valid.end) {
-                preview.note_expiry(entry.key, entry.expires, store);
+                preview.note_expiry(&entry.key.into(), entry.expires, store);
             }
         }
         preview

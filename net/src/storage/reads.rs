@@ -14,7 +14,7 @@ use gossipstore_core::{
     disk,
     id::{Dot, Peer},
     ordered::OrderedMap,
-    replica::{Input, Key, StoredValue, Value, ValueRef},
+    replica::{Input, StoredValue, Value, ValueRef},
     rows,
 };
 
@@ -163,7 +163,7 @@ impl Values {
 
     /// Returns the value of an entry. `None` means that the storage has lost it, or that it has not
     /// been read yet. In the second case the read function is called again.
-    pub fn get(&mut self, dot: Dot, key: &Key, body: &StoredValue) -> Option<Value> {
+    pub fn get(&mut self, dot: Dot, key: &str, body: &StoredValue) -> Option<Value> {
         match (body, ValueRef::of(dot, key, body)) {
             (StoredValue::Loaded(value), _) => {
                 self.used.push(dot);

@@ -57,7 +57,7 @@ pub fn state(driver: &Driver) -> State {
     let replica = &driver.replica;
     let keys = replica
         .scan(&all)
-        .map(|item| (item.key.clone(), replica.siblings(item.key).values));
+        .map(|item| (item.key.into(), replica.siblings(item.key).values));
     State {
         vector: replica.vector().clone(),
         live: replica.live_dots().collect(),

@@ -44,7 +44,11 @@ impl WasmStore {
                     lt: Some(FIRST_PLAIN_KEY),
                     ..Scan::default()
                 };
-                let Some(row) = replica.store().scan(&scan).find_map(|(key, ..)| RowKey::of(key)) else {
+                let Some(row) = replica
+                    .store()
+                    .scan(&scan)
+                    .find_map(|(key, ..)| RowKey::of(&key.into()))
+                else {
                     break;
                 };
                 // The first text after all keys of this collection.

@@ -59,7 +59,7 @@ impl Source for Store {
     }
 
     fn key_of(&self, dot: &Dot) -> Option<Key> {
-        Self::key_of(self, dot).cloned()
+        Self::key_of(self, dot).map(Key::from)
     }
 }
 

@@ -39,10 +39,10 @@ impl Repair {
         let mut bytes = 0;
         for (count, entry) in backup.store().entries(&scan).enumerate() {
             let is_full = count >= ENTRIES_PER_SLICE || bytes >= BYTES_PER_SLICE;
-            if replica.store().is_fully_loaded() || is_full && self.last.as_ref() != Some(entry.key) {
+            if replica.store().is_fully_loaded() || is_full && self.last.as_deref() != Some(entry.key) {
                 break;
             }
-            self.last = Some(entry.key.clone());
+            self.last = Some(entry.key.into());
             for own in replica.store().siblings(entry.key) {
                 if let Some(value_ref) = ValueRef::of(own.dot, own.key, own.value)
                     && let Some(value) = entry.value.loaded().filter(|_| own.value == entry.value)

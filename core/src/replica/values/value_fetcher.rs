@@ -91,7 +91,7 @@ impl Replica {
         // Continue with the window after these keys: a reader most likely reads the following ones
         // next.
         let last = missing.iter().filter_map(|dot| self.store.key_of(dot)).max();
-        self.fetcher.cursor = last.cloned();
+        self.fetcher.cursor = last.map(Into::into);
         self.fetcher.window.clear();
         self.fetcher.urgent.extend(missing);
         self.fetcher.tried.clear();

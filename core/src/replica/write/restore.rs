@@ -124,11 +124,11 @@ impl Restore {
                 ..Scan::default()
             };
             let firsts = [store, self.backup.store()].map(|store| store.entries(&scan).next().map(|entry| entry.key));
-            let Some(first) = firsts.into_iter().flatten().min() else {
+            let Some(first) = firsts.into_iter().flatten().min().map(Key::from) else {
                 break;
             };
-            let row = RowKey::of(first);
-            let unit = row.as_ref().map_or(first, RowKey::head).clone();
+            let row = RowKey::of(&first);
+            let unit = row.as_ref().map_or(&first, RowKey::head).clone();
             let mut present = unit_of(store, &unit, row.as_ref());
             let wanted = self.wanted(store, &unit, &present);
             self.next = row.as_ref().map_or_else(|| [&unit, "\0"].concat(), RowKey::end).into();

@@ -216,14 +216,14 @@ impl Replica {
         // Also the keys that are hidden here: this clock may be ahead.
         let mut previous = None;
         let all = self.store.entries(&scan).map(|entry| entry.key);
-        let mut done = after.as_ref();
+        let mut done = after.as_deref();
         for key in all.filter(|key| previous.replace(*key) != Some(*key) && !is_metadata(key)) {
-            if keys.add(key, &self.store, &writer, &mut job.plan) {
+            if keys.add(&key.into(), &self.store, &writer, &mut job.plan) {
                 done = Some(key);
             }
             budget.spend(1);
             if budget.is_spent() || job.plan.events.len() == TXN_EVENTS_MAX {
-                let after = done.cloned();
+                let after = done.map(Into::into);
                 job.clear = Some(Clear { after, view, keys });
                 return;
             }

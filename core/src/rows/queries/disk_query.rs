@@ -1,6 +1,6 @@
 //! Answers a query from the entries of a disk, while its store is not loaded.
 
-use alloc::{string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 
 use super::{Page, Query, Selection, projection::Outcome, row_walk::RowWalk, selector::Selector, tally::Tally};
 use crate::{
@@ -64,7 +64,9 @@ impl DiskQuery {
         {
             self.unfinished = all.split_off(all.partition_point(|entry| entry.key < *last.head()));
         }
-        let mut rows = RowWalk::new(all.iter().map(Entry::lend), &self.query.collection, false);
+        let mut entries = all.iter().map(Entry::lend);
+        let fetch = move |list: &mut Vec<_>, count| list.extend(entries.by_ref().take(count));
+        let mut rows = RowWalk::new(Box::new(fetch), &self.query.collection, false);
         let mut selector = Selector::new(&self.query, self.hidden_until, None);
         while let Some(row) = rows.next_row() {
             match self

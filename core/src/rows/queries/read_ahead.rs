@@ -2,7 +2,7 @@
 //!
 //! Loading them one by one would hash each, and merge each row. A page has its own checksum.
 
-use alloc::{string::String, vec::Vec};
+use alloc::{boxed::Box, string::String, vec::Vec};
 use core::{cell::OnceCell, ops::Deref};
 
 use super::row_walk::{LentRow, RowWalk};
@@ -61,7 +61,7 @@ impl ReadAhead {
             if entry.value.loaded().is_some() {
                 return;
             }
-            let first = self.entries.partition_point(|stored| stored.key < *entry.key);
+            let first = self.entries.partition_point(|stored| *stored.key < *entry.key);
             let mut siblings = self.entries[first..]
                 .iter()
                 .take_while(|stored| stored.key == *entry.key);
@@ -81,12 +81,7 @@ impl ReadAhead {
 
 impl<'a> StoredRows<'a> {
     /// Returns the rows of a collection between two of its keys.
-    pub(super) fn between(
-        self,
-        collection: &str,
-        (from, until): (&str, &str),
-        reverse: bool,
-    ) -> RowWalk<'a, impl Iterator<Item = LentEntry<'a>> + use<'a>> {
+    pub(super) fn between(self, collection: &str, (from, until): (&str, &str), reverse: bool) -> RowWalk<'a> {
         let scan = Scan {
             gte: Some(from),
             lt: Some(until),
@@ -95,16 +90,17 @@ impl<'a> StoredRows<'a> {
         };
         let ahead = self.ahead.filter(|ahead| !ahead.entries.is_empty());
         let mut next = 0;
-        let entries = self.store.lend(&scan).map(
-            #[inline(always)]
-            move |mut entry| {
-                if let Some(ahead) = ahead {
-                    ahead.complete(&mut entry, &mut next);
-                }
-                entry
-            },
-        );
-        RowWalk::new(entries, collection, reverse)
+        let mut lender = self.store.lend(&scan);
+        let fetch = move |list: &mut Vec<_>, count| {
+            let kept = list.len();
+            lender.lend_to(list, count);
+            if let Some(ahead) = ahead {
+                list[kept..]
+                    .iter_mut()
+                    .for_each(|entry| ahead.complete(entry, &mut next));
+            }
+        };
+        RowWalk::new(Box::new(fetch), collection, reverse)
     }
 
     /// Returns the same rows, for a query that reads few or scattered ones.
@@ -122,7 +118,7 @@ impl<'a> StoredRows<'a> {
             return false;
         };
         // If the pages of this row were read, they lack the value, or the row is longer than they.
-        let is_covered = |entry: &LentEntry<'_>| *ahead.from < *row.head && **entry.key < *ahead.until;
+        let is_covered = |entry: &LentEntry<'_>| *ahead.from < *row.head && *entry.key < *ahead.until;
         let is_wanted = row.head != ahead.from && !row.entries.last().is_some_and(is_covered);
         if is_wanted {
             ahead.wanted.get_or_init(|| (row.head.into(), until.into()));

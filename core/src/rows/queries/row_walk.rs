@@ -1,6 +1,6 @@
 //! Groups the entries of a collection into its rows, without copying them.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     causality::{Dots, Entry, Kind, LentEntry},
@@ -12,9 +12,12 @@ use crate::{
 const BATCH_FIRST: usize = 4;
 const BATCH_MAX: usize = 256;
 
+/// Appends up to so many further entries to a list.
+pub(super) type Fetch<'a> = Box<dyn FnMut(&mut Vec<LentEntry<'a>>, usize) + 'a>;
+
 /// A lending iterator over rows. That includes rows without a head.
-pub(super) struct RowWalk<'a, I> {
-    entries: I,
+pub(super) struct RowWalk<'a> {
+    fetch_entries: Fetch<'a>,
     /// The length of the collection's prefix.
     id_at: usize,
     is_reverse: bool,
@@ -32,11 +35,11 @@ pub(super) struct LentRow<'a, 'r> {
     pub(super) entries: &'r [LentEntry<'a>],
 }
 
-impl<'a, I: Iterator<Item = LentEntry<'a>>> RowWalk<'a, I> {
+impl<'a> RowWalk<'a> {
     /// Takes entries whose keys all have the prefix of the collection.
-    pub(super) fn new(entries: I, collection: &str, is_reverse: bool) -> Self {
+    pub(super) fn new(fetch_entries: Fetch<'a>, collection: &str, is_reverse: bool) -> Self {
         Self {
-            entries,
+            fetch_entries,
             id_at: collection.len() + 2,
             is_reverse,
             batch: Vec::new(),
@@ -60,12 +63,8 @@ impl<'a, I: Iterator<Item = LentEntry<'a>>> RowWalk<'a, I> {
             }
             let row = self.lent..self.lent + count;
             self.lent += count;
-            if self.is_reverse && count > 1 {
-                // The keys have come backwards, but the siblings of each key have not.
-                let entries = &mut self.batch[row.clone()];
-                entries.reverse();
-                let keys = entries.chunk_by_mut(|one, other| one.key == other.key);
-                keys.for_each(<[LentEntry<'_>]>::reverse);
+            if self.is_reverse {
+                self.batch[row.clone()].reverse();
             }
             // A key with an empty id belongs to no row.
             if head.len() > self.id_at {
@@ -82,14 +81,12 @@ impl<'a, I: Iterator<Item = LentEntry<'a>>> RowWalk<'a, I> {
         self.batch.drain(..core::mem::take(&mut self.lent));
         let kept = self.batch.len();
         self.batch.reserve(count);
-        for entry in self.entries.by_ref().take(count) {
-            self.batch.push(entry);
-        }
-        // Keys and values lie scattered. In this short loop the processor waits for many at once.
+        (self.fetch_entries)(&mut self.batch, count);
+        // Values lie scattered. In this short loop the processor waits for many at once.
         let mut touched = 0;
         for entry in &self.batch[kept..] {
             let value = entry.value.loaded().map_or(&[][..], |value| value);
-            for byte in [entry.key.as_bytes().last(), value.first(), value.last()] {
+            for byte in [value.first(), value.last()] {
                 touched ^= byte.unwrap_or(&0);
             }
         }
@@ -104,7 +101,7 @@ impl LentRow<'_, '_> {
         let key = RowKey::of_head(self.head);
         let mut entries = Vec::from_iter(self.entries.iter().map(|entry| Entry {
             dot: entry.dot,
-            key: entry.key.clone(),
+            key: entry.key.into(),
             value: entry.value.clone(),
             kind: Kind::Value,
             expires: entry.expires,

@@ -114,7 +114,7 @@ impl SearchTexts {
         } else if version == 0 {
             let prefix = &row.update(field, "");
             let is_live = store
-                .lend(&Scan {
+                .entries(&Scan {
                     prefix,
                     ..Scan::default()
                 })
@@ -159,11 +159,11 @@ impl SearchTexts {
             lt: Some(FIRST_PLAIN_KEY),
             ..Scan::default()
         };
-        let mut entries = store.lend(&scan);
+        let mut entries = store.entries(&scan);
         let (mut document, mut version) = (None, 0);
         for count in 0.. {
             let entry = entries.next();
-            let next = entry.and_then(|entry| split_update(entry.key));
+            let next = entry.as_ref().and_then(|entry| split_update(entry.key));
             if next != document
                 && let Some((head, field)) = core::mem::replace(&mut document, next)
             {
@@ -175,7 +175,7 @@ impl SearchTexts {
             }
             let Some(entry) = entry else { break };
             if count >= CHECK_ENTRIES && version == 0 {
-                self.check = Check::From(entry.key.clone());
+                self.check = Check::From(entry.key.into());
                 return false;
             } else if next.is_some() {
                 version = with_update(version, entry.dot);

@@ -61,7 +61,7 @@ pub(crate) fn visible(replica: &Replica) -> Vec<(Key, StoredValue, usize)> {
     let all = Scan::default();
     let items = replica.scan(&all);
     items
-        .map(|item| (item.key.clone(), item.value.clone(), item.siblings))
+        .map(|item| (item.key.into(), item.value.clone(), item.siblings))
         .collect()
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct VisibleState {
 impl Snapshot {
     pub(crate) fn new(replica: &Replica, digest: Digest, origin: Origin) -> Self {
         let items = replica.store().scan(&Scan::default());
-        let items = items.map(|(key, (_, value), siblings, _)| (key.clone(), value.clone(), siblings));
+        let items = items.map(|(key, (_, value), siblings, _)| (key.into(), value.clone(), siblings));
         Self {
             origin,
             author: replica.author(),

@@ -147,7 +147,7 @@ async fn stored(storage: &Remote) -> Vec<(String, u8)> {
     let keys = reopened.handle.read(|replica| {
         let all = Default::default();
         let items = replica.scan(&all);
-        items.map(|item| item.key.clone()).collect::<Vec<_>>()
+        items.map(|item| item.key.to_owned()).collect::<Vec<_>>()
     });
     let mut entries = Vec::new();
     for key in keys {

@@ -133,7 +133,7 @@ pub fn shown(store: &Handle) -> Markers {
     let mut bytes = Vec::new();
     for key in KEYS {
         for sibling in store.read(|replica| replica.siblings(key)).values {
-            let evicted = ValueRef::of(sibling.dot, &key.into(), &sibling.value);
+            let evicted = ValueRef::of(sibling.dot, key, &sibling.value);
             let loaded = block_on(store.load(Vec::from_iter(evicted))).unwrap();
             bytes.extend_from_slice(
                 loaded

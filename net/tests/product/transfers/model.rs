@@ -65,7 +65,7 @@ impl Model {
         expected.retain(|_, value| value.is_some());
         let entries = replica.store().entries(&Scan::default());
         match entries
-            .map(|entry| (entry.key.clone(), Some(entry.value.content_id())))
+            .map(|entry| (entry.key.into(), Some(entry.value.content_id())))
             .eq(expected)
         {
             true => Ok(()),

@@ -73,7 +73,7 @@ impl Recorder<'_> {
         // The id of another row may begin with this one's.
         let mut earlier = self
             .store
-            .lend(&scan)
+            .entries(&scan)
             .filter(|entry| entry.key.len() == prefix.len() + ID_DIGITS)
             .peekable();
         // Entries keep their order, whichever clock has dated the earlier ones.
