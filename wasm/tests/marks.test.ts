@@ -64,6 +64,37 @@ it.each([
   }
 });
 
+/** Ben has undone an update that Ada has seen. They have not met since. */
+async function afterUndo(id: string) {
+  const ada = await member();
+  const ben = await addMember(ada);
+  const rows = ada.collection('rows');
+  await rows.insert({ id });
+  await meet(ada, ben);
+  await ben.collection('rows').update(id, { note: 'b' });
+  await meet(ada, ben);
+  const news = { changedSince: await ada.mark(), exceptMine: true };
+  await ben.undo();
+  return { ada, rows, news, sync: () => meet(ada, ben) };
+}
+
+it("keeps the undo of another member beside one's own", async () => {
+  const { ada, rows, news, sync } = await afterUndo('a');
+  await sync();
+  await rows.update('a', { title: 'b' });
+  await ada.undo();
+  expect(await rows.count(news)).toBe(1);
+});
+
+it('keeps nothing of an undo that is concurrent with the delete of its row', async () => {
+  const { ada, rows, news, sync } = await afterUndo('a secret id');
+  await rows.delete('a secret id');
+  await sync();
+  expect(await (await ada.export()).text()).not.toContain('secret');
+  await rows.insert({ id: 'a secret id' });
+  expect(await rows.count(news)).toBe(0);
+});
+
 it('does not count the cleanup of replaced values', async () => {
   const [ada, ben] = [await member(), await member()];
   const tags = new Set(Array.from({ length: 1_000 }, (_, n) => `tag ${n}`));

@@ -22,6 +22,12 @@ const KIND: &str = "\0\0a";
 /// The timestamp of a sign. It is no later than any entry, so no reader shows it as the row's time.
 pub(crate) const SIGN_TIME: Hlc = Hlc(0);
 
+/// Returns whether a key of a row is that of its signs.
+#[inline(always)]
+pub(super) fn is_sign(head: &str, key: &str) -> bool {
+    matches!(key.as_bytes().get(head.len()..), Some(b"\0\0a0"))
+}
+
 /// Returns whether a key of a row holds more than a shorter copy of other entries. Any member may
 /// write such copies at any time.
 pub(crate) fn is_change(head: &str, key: &str) -> bool {

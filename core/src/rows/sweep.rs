@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    Part, Place, RowKey, fold, is_pruned, live_entries, spells_removed_element, split_dead, stale_rests,
+    Part, Place, RowKey, fold, is_pruned, live_entries, notes, spells_removed_element, split_dead, stale_rests,
 };
 use crate::{
     causality::{Entry, EntryRef, Key, Succession, VersionVector},
@@ -59,7 +59,8 @@ impl Sweep {
             // Most rows are never updated.
             let is_read = has_news && (count > 1 || first.key != row.head().as_str());
             cost += if is_read { count * READ_COST } else { count };
-            if is_read && may_have_dead_values(&row, live_entries(store, &row))
+            // A delete has left a concurrent sign, whose key still has the id.
+            if notes::is_sign(row.head(), first.key) || is_read && may_have_dead_values(&row, live_entries(store, &row))
             {
                 rows.push(row);
             }

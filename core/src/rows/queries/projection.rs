@@ -15,6 +15,7 @@ use crate::{
     rows::{
         Fields, Place, ROW_BYTES_MAX, Row, RowKey, SEED_TAG, SIGN_TIME, Unreadable, ValueSource, cbor,
         entries::{ENTRY_BYTES, load},
+        notes::is_sign,
         pruned::Unwrapped,
         stored_size,
     },
@@ -133,6 +134,12 @@ impl<'a> Projection<'a> {
             // A plain count loads no heads.
             return self.fields.is_empty().then_some(());
         };
+        while let [sign, rest @ ..] = later
+            && sign.hlc == SIGN_TIME
+            && is_sign(row.head, sign.key)
+        {
+            later = rest;
+        }
         if matches!(&**initial, HOLLOW) {
             let successor = later.split_off_first()?;
             let name = successor.key.as_bytes().get(row.head.len()..)?.strip_prefix(b"\0\0s")?;
@@ -152,10 +159,9 @@ impl<'a> Projection<'a> {
         for entry in later {
             let rest = entry.key.as_bytes().get(row.head.len() + 1..)?;
             let (field, part) = rest.split_at(rest.iter().position(|byte| *byte == 0).unwrap_or(rest.len()));
-            // Notes and further successors have no field. A sign changes nothing.
+            // Notes and further successors have no field.
             if field.is_empty() {
-                (part == b"\0a0" && entry.hlc == SIGN_TIME).then_some(())?;
-                continue;
+                return None;
             }
             let is_whole = part.is_empty() || matches!(part, [0, 0, ..]);
             if matches!(part, [0, b's', ..]) && Succession::of(entry.key).is_some() {

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::draft::{Draft, Writer, unwritten_entry};
+use super::draft::{Draft, Writer, is_new, unwritten_entry};
 use crate::{
     causality::Entry,
     limits::KEY_BYTES_MAX,
@@ -22,11 +22,12 @@ pub(super) fn needs_sign(draft: &Draft) -> bool {
 /// Removes the notes whose copies are gone. Returns those for the new copies of other members'
 /// entries, as far as readers are shown their authors, and the sign if one is needed.
 pub(super) fn finish(draft: &mut Draft, row: &RowKey, writer: &Writer<'_>, needs_sign: bool) -> Vec<Entry> {
-    let exists = row.exists(&draft.entries);
+    let has_earlier_head = draft.siblings(row.head()).iter().any(|head| !is_new(head));
+    let is_replaced = |sign: &Entry| needs_sign && sign.dot.author.member() == writer.author.member();
     for note in core::mem::take(&mut draft.notes) {
         let mut entries = draft.entries.iter().chain(&draft.hidden);
         let is_needed = match note.hlc {
-            rows::SIGN_TIME => exists && !needs_sign,
+            rows::SIGN_TIME => has_earlier_head && !is_replaced(&note),
             _ => entries.any(|entry| rows::applies(&note, entry)),
         };
         draft.removed.extend((!is_needed).then_some(note));
