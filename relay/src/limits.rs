@@ -59,7 +59,8 @@ impl Default for Limits {
             circuit_bytes: 1024 * MIB,
             circuit_bytes_per_second: MIB,
             address_bytes_per_second: 8 * MIB,
-            ping_interval: Duration::from_secs(20),
+            // A member pings after 15 seconds without a ping, and need not as long as these come.
+            ping_interval: Duration::from_secs(14),
         }
     }
 }

@@ -158,6 +158,11 @@ impl Members {
         self.explores_at.take_if(|_| self.relays.is_empty());
     }
 
+    /// Returns the id of this device.
+    pub(crate) fn local(&self) -> PeerId {
+        self.local
+    }
+
     /// Handles a relay's list of members, each with the number of seconds for which it has
     /// registered.
     pub(crate) fn on_discovered(

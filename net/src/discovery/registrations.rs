@@ -19,8 +19,10 @@ pub(crate) const REGISTRATION_TTL_SECONDS: u64 = 5 * 60;
 /// How many members to request from a relay at a time.
 pub(crate) const DISCOVER_LIMIT: u64 = 256;
 
-/// The interval at which a store asks a relay for members. New members dial by themselves.
+/// The interval at which a store asks a relay for members. New members dial by themselves, so it
+/// grows with the time for which no other member has registered.
 const DISCOVER_INTERVAL: Duration = Duration::from_secs(90);
+const DISCOVER_INTERVAL_MAX: Duration = Duration::from_mins(10);
 
 /// The delay before a request that a relay has refused is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -52,6 +54,8 @@ pub(crate) struct Registrations {
 struct Registration {
     register_at: Option<Timestamp>,
     discover_at: Option<Timestamp>,
+    /// When the relay has last listed another member, or else when it was connected.
+    found_at: Timestamp,
     /// Whether the relay has refused the requested duration.
     lets_relay_choose: bool,
     /// The number of registrations under new namespaces that have no answer yet. A request for
@@ -66,6 +70,7 @@ impl Registrations {
             Registration {
                 register_at: Some(now),
                 discover_at: Some(now),
+                found_at: now,
                 lets_relay_choose: false,
                 pending_announcements: 1,
             },
@@ -137,11 +142,21 @@ impl Registrations {
     }
 
     /// Handles a relay's list of members: the next request follows after a while.
-    pub(crate) fn on_discovered(&mut self, relay: &PeerId, now: Timestamp, rng: &mut SmallRng) {
+    pub(crate) fn on_discovered(&mut self, relay: &PeerId, has_others: bool, now: Timestamp, rng: &mut SmallRng) {
         if let Some(registration) = self.relays.get_mut(relay) {
+            if has_others {
+                registration.found_at = now;
+            }
+            // A member that is online renews its registration within that time.
+            let alone = now.0.saturating_sub(registration.found_at.0);
+            let alone = Duration::from_millis(alone).saturating_sub(Duration::from_secs(REGISTRATION_TTL_SECONDS / 2));
+            let interval = self
+                .pace
+                .stretch(DISCOVER_INTERVAL)
+                .max(alone.min(DISCOVER_INTERVAL_MAX));
             // Two requests may be in progress. The answer to one must not delay the work that is
             // planned for the other.
-            let next = now + jitter(self.pace.stretch(DISCOVER_INTERVAL), JITTER, rng);
+            let next = now + jitter(interval, JITTER, rng);
             let planned = registration.discover_at.map_or(next, |planned| planned.min(next));
             registration.discover_at = Some(planned);
         }
@@ -256,7 +271,8 @@ mod tests {
         }
 
         fn on_discovered(&mut self) {
-            self.registrations.on_discovered(&self.relay, self.now, &mut self.rng);
+            self.registrations
+                .on_discovered(&self.relay, true, self.now, &mut self.rng);
         }
 
         fn on_register_failed(&mut self) -> bool {
@@ -279,6 +295,22 @@ mod tests {
                 seconds,
             }
         }
+    }
+
+    #[test]
+    fn asks_rarely_while_no_other_member_registers() {
+        let mut fixture = Fixture::new();
+        fixture.tick();
+        let mut minutes_until_next = |has_others| {
+            let Fixture { relay, now, .. } = fixture;
+            fixture
+                .registrations
+                .on_discovered(&relay, has_others, now, &mut fixture.rng);
+            fixture.wait().0.as_secs_f64() / 60.0
+        };
+        let alone = [false; 10].map(&mut minutes_until_next);
+        assert!(alone[0] < 2.0 && (8.0..=12.0).contains(&alone[9]), "{alone:?}");
+        assert!(minutes_until_next(true) < 2.0);
     }
 
     #[test]

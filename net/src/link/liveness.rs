@@ -217,6 +217,17 @@ impl Liveness {
         }
     }
 
+    /// Counts the ping of a relay like its answer to an own one, so that only one end pings. One
+    /// that finds an own ping due counts for nothing: it may have waited while the device slept.
+    pub(crate) fn on_ping_received(&mut self, id: ConnectionId, now: Timestamp) {
+        let is_waiting = |tracked: &&mut Tracked| tracked.state == State::Idle && now < tracked.until;
+        let tracked = self.connections.iter_mut().find(|tracked| tracked.id == id);
+        if let Some(relay) = tracked.filter(|tracked| tracked.kind == Kind::Relay).filter(is_waiting) {
+            relay.until = now + relay.kind.interval(Duration::ZERO);
+            relay.answered_at = now;
+        }
+    }
+
     /// Handles the arrival of a frame or a gossip message.
     pub(crate) fn on_received(&mut self, id: ConnectionId, now: Timestamp) {
         if let Some(tracked) = self.mark_alive(id, now) {

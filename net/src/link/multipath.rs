@@ -212,7 +212,7 @@ impl Link {
             }
             FromHandler::Written(frames) => state.queued_frames -= frames,
             FromHandler::Pinged(PingResult::Pong { rtt }) => state.rtt = Some(state.rtt.unwrap_or(rtt).min(rtt)),
-            FromHandler::Pinged(PingResult::Unsupported) => {}
+            FromHandler::Pinged(PingResult::Unsupported | PingResult::Received) => {}
             FromHandler::Failed(error) => self.fail(connection, error),
         }
     }

@@ -18,11 +18,15 @@ const PING_BYTES: usize = 32;
 /// How many streams one ping may use. The stream of an earlier ping may turn out to be broken.
 const ATTEMPTS_MAX: usize = 2;
 
-/// The result of a ping.
+/// The result of a ping of either end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PingResult {
-    Pong { rtt: Duration },
+    Pong {
+        rtt: Duration,
+    },
     Unsupported,
+    /// A ping of the other end was answered.
+    Received,
 }
 
 /// The next action for the handler of the connection.
@@ -93,8 +97,11 @@ impl Pings {
 
     /// Continues both directions.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<PingAction> {
-        while let Some(Poll::Ready(result)) = self.responder.as_mut().map(|responder| responder.poll_unpin(cx)) {
+        if let Some(Poll::Ready(result)) = self.responder.as_mut().map(|responder| responder.poll_unpin(cx)) {
             self.responder = result.ok().map(|stream| pong(stream).boxed());
+            if self.responder.is_some() {
+                return Poll::Ready(PingAction::Report(PingResult::Received));
+            }
         }
         loop {
             match &mut self.outgoing {

@@ -28,6 +28,7 @@ impl Connections {
                 self.is_dirty = true;
                 match result {
                     PingResult::Pong { rtt } => self.liveness.on_pong(connection, rtt, now),
+                    PingResult::Received => self.liveness.on_ping_received(connection, now),
                     PingResult::Unsupported => self.liveness.remove(connection, now),
                 }
             }

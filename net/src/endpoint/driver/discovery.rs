@@ -95,7 +95,9 @@ impl Driver {
         match result {
             Ok(found) => {
                 tracing::debug!(%relay, new_registrations = found.members.len(), "searched for members");
-                self.registrations.on_discovered(&relay, now, &mut connections.rng);
+                let has_others = found.members.iter().any(|(id, _)| *id != self.members.local());
+                self.registrations
+                    .on_discovered(&relay, has_others, now, &mut connections.rng);
                 self.members.on_discovered(&relay, found.members.into_iter(), now);
                 if let Some(cookie) = found.cookie {
                     self.namespaces.set_cookie(relay, found.namespace, cookie);

@@ -49,6 +49,23 @@ fn an_idle_member_with_a_circuit_sends_four_pings_a_minute() {
 }
 
 #[test]
+fn pings_a_relay_only_when_its_ping_is_overdue() {
+    let mut liveness = connected(Kind::Circuit);
+    for ms in [14_000, 28_000, 42_000] {
+        assert_eq!(run(&mut liveness, ms, &[]), []);
+        liveness.on_ping_received(id(RELAY), Timestamp(ms));
+    }
+    assert_eq!(run(&mut liveness, 57_000, &[]), [(57_000, RELAY, Ping)]);
+}
+
+#[test]
+fn pings_a_relay_after_a_sleep_although_its_ping_has_waited() {
+    let mut liveness = connected(Kind::Circuit);
+    liveness.on_ping_received(id(RELAY), Timestamp(60_000));
+    assert!(tick(&mut liveness, 60_000).contains(&(60_000, RELAY, Ping)));
+}
+
+#[test]
 fn an_idle_direct_connection_is_pinged_twice_a_minute_and_at_once_when_it_is_used() {
     let mut liveness = connected(|_| Kind::Direct);
     liveness.remove(id(RELAY), Timestamp(0));
