@@ -1,6 +1,7 @@
 //! Events, and the transactions that contain them.
 
 use alloc::{sync::Arc, vec::Vec};
+use core::cmp::Ordering;
 
 use ecow::EcoString;
 
@@ -10,9 +11,8 @@ use crate::{
     time::{Hlc, Timestamp},
 };
 
-/// A key of an entry. Keys of up to 15 bytes are stored inline, and most keys are that short. So a
-/// store of a million keys does not make a million allocations, and a lookup follows one pointer
-/// less. Longer keys are reference-counted.
+/// A key of an entry. Keys of up to 15 bytes are stored inline, and longer ones are
+/// reference-counted.
 pub type Key = EcoString;
 
 /// The first key that is not [reserved](is_reserved).
@@ -22,6 +22,26 @@ pub const FIRST_PLAIN_KEY: &str = "\x01";
 /// show them, and plain writes cannot change them.
 pub fn is_reserved(key: &str) -> bool {
     key.starts_with('\0')
+}
+
+/// Compares keys as [`compare_bytes`] does.
+pub(crate) fn compare_keys(one: &str, other: &str) -> Ordering {
+    compare_bytes(one.as_bytes(), other.as_bytes())
+}
+
+/// Compares by words. Neighbouring keys have a long common prefix, and wasm's `memcmp` goes by
+/// bytes.
+pub(crate) fn compare_bytes(mut one: &[u8], mut other: &[u8]) -> Ordering {
+    while let Some(((word, rest), (other_word, other_rest))) = one.split_first_chunk().zip(other.split_first_chunk()) {
+        let differing = u64::from_le_bytes(*word) ^ u64::from_le_bytes(*other_word);
+        if differing != 0 {
+            let at = differing.trailing_zeros() as usize / 8;
+            return word[at].cmp(&other_word[at]);
+        }
+        one = rest;
+        other = other_rest;
+    }
+    one.cmp(other)
 }
 
 /// Returns whether a key holds an update of a document: `·collection·id·field·u…`.

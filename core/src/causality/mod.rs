@@ -33,6 +33,7 @@ pub use entry::{Entry, EntryRef};
 pub use equivocation::{Equivocation, Evidence};
 pub(crate) use event::is_update;
 pub use event::{Event, FIRST_PLAIN_KEY, Key, Kind, Op, Txn, Value, is_reserved};
+pub(crate) use event::{compare_bytes, compare_keys};
 pub use frontier::{Frontier, Tip};
 pub use hash::{TxnHasher, event_fingerprint};
 pub use small_list::{Dots, SmallList, Tips};

@@ -16,6 +16,7 @@ use crate::{
     causality::{Entry, EntryRef, Key},
     id::ContentHash,
     limits::KEY_BYTES_MAX,
+    rows::rank_order,
     wire::{
         EventRecord, WireError,
         bytes::{Reader, Writer as _},
@@ -43,7 +44,7 @@ pub(super) fn encode<'a>(next: Option<&str>, entries: impl Iterator<Item = Entry
     out
 }
 
-/// Returns the first key of the next page, and the entries.
+/// Returns the first key of the next page, and the entries: by key, and the winner of each key first.
 pub(super) fn decode(payload: &[u8]) -> Result<(Option<Key>, Vec<Entry>), WireError> {
     let (mut reader, mut entries) = (Reader::new(payload), Vec::new());
     let next = reader.length("key", KEY_BYTES_MAX)?;
@@ -57,5 +58,10 @@ pub(super) fn decode(payload: &[u8]) -> Result<(Option<Key>, Vec<Entry>), WireEr
         EventRecord::Dead { .. } | EventRecord::Forgotten { .. } => Err(WireError::OutOfRange("dead event in a page")),
     };
     commit::event_reader().read(reader.rest(), |_| None, on_event)?;
+    // A page has its entries in any order, and mostly the last key first.
+    entries.reverse();
+    if !entries.is_sorted_by(|one, next| rank_order(one, next).is_le()) {
+        entries.sort_by(rank_order);
+    }
     Ok(((!next.is_empty()).then(|| Key::from(next)), entries))
 }

@@ -67,8 +67,6 @@ impl<'a> RangeReader<'a> {
         self.close_page(first, out);
         let payload = unseal(record_key, record, parsed.name())?;
         (self.expected, self.page) = page::decode(payload).map_err(|error| parsed.damaged(error))?;
-        // A page has its entries in any order, and mostly the last key first.
-        self.page.sort_by(rank_order);
         Ok(())
     }
 

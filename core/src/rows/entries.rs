@@ -5,7 +5,7 @@ use core::cmp::Ordering;
 
 use super::{Register, RowKey, fold, is_marker, take_expired};
 use crate::{
-    causality::{Entry, Key, StoredValue, Value, ValueRef},
+    causality::{Entry, Key, StoredValue, Value, ValueRef, compare_keys},
     id::Dot,
     limits::VALUE_BYTES_MAX,
     store::{Scan, Store},
@@ -68,7 +68,7 @@ pub(crate) fn siblings_in<'a>(entries: &'a [Entry], key: &str) -> &'a [Entry] {
 
 /// Compares two entries by their order in [`entries_of`].
 pub(crate) fn rank_order(one: &Entry, other: &Entry) -> Ordering {
-    (&one.key, other.hlc, other.dot).cmp(&(&other.key, one.hlc, one.dot))
+    compare_keys(&one.key, &other.key).then_with(|| (other.hlc, other.dot).cmp(&(one.hlc, one.dot)))
 }
 
 /// Returns about how many bytes these entries take.

@@ -1,6 +1,7 @@
 //! Compact numbers for the authors that a store knows.
 
 use alloc::vec::Vec;
+use core::cell::Cell;
 
 use crate::{
     id::{AuthorId, Dot},
@@ -16,6 +17,8 @@ pub(super) struct Authors {
     ids: Vec<AuthorId>,
     /// Not a hash table, because peers choose the ids, and could make them collide.
     numbers: OrderedMap<AuthorId, u64>,
+    /// The result of the last search. Neighbouring events mostly have one author.
+    last_found: Cell<AuthorNumber>,
 }
 
 impl Authors {
@@ -24,7 +27,11 @@ impl Authors {
     }
 
     pub(super) fn number(&self, id: &AuthorId) -> Option<AuthorNumber> {
-        self.numbers.get(id).map(|number| *number as AuthorNumber)
+        let as_number = |id: &AuthorId| u128::from_ne_bytes(id.0);
+        if self.ids.get(self.last_found.get() as usize).map(as_number) != Some(as_number(id)) {
+            self.last_found.set(*self.numbers.get(id)? as AuthorNumber);
+        }
+        Some(self.last_found.get())
     }
 
     pub(super) fn intern(&mut self, id: AuthorId) -> AuthorNumber {

@@ -2,6 +2,7 @@
 
 use alloc::{borrow::Cow, vec::Vec};
 
+use super::row_walk::are_equal;
 use crate::rows::{cbor, is_name};
 
 /// The most names that are kept beyond the number that a head has, and in all. A head may have to
@@ -42,21 +43,23 @@ impl<'a> HeadReader<'a> {
         if self.names.len() > count.saturating_add(SPARE_NAMES_MAX) {
             self.names.clear();
         }
-        for _ in 0..count {
+        // Most heads have the names of the one before. This loop has no search, and so few branches.
+        for name in &self.names[..count.min(self.names.len())] {
+            let Some(after) = name.strip_from(rest) else { break };
+            next += 1;
+            rest = name.take_value(after, values)?;
+        }
+        for _ in next..count {
             let mut at = next;
             let name = loop {
                 match self.names.get(at) {
-                    Some(name) if name.begins(rest) => break name,
+                    Some(name) if name.strip_from(rest).is_some() => break name,
                     Some(_) => at += 1,
                     None => at = self.learn(next, rest, index_of)?,
                 }
             };
             next = at + 1;
-            let value;
-            (value, rest) = cbor::split_item(rest.get(name.encoded.len()..)?)?;
-            if let Some(wanted) = name.wanted.filter(|_| !matches!(value, cbor::UNDEFINED)) {
-                values[wanted] = Some(value).filter(|value| !is_special(value))?.into();
-            }
+            rest = name.take_value(rest.get(name.encoded.len()..)?, values)?;
         }
         rest.is_empty().then_some(())
     }
@@ -92,15 +95,32 @@ impl<'a> HeadReader<'a> {
 }
 
 impl Name<'_> {
+    /// Returns the bytes after this name, if they begin with it.
     #[inline(always)]
-    fn begins(&self, bytes: &[u8]) -> bool {
-        let Some(start) = bytes.first_chunk() else {
-            return bytes.starts_with(self.encoded);
+    fn strip_from<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
+        let (Some(start), ..=16) = (bytes.first_chunk(), self.encoded.len()) else {
+            return self.strip_slowly(bytes);
         };
         let start = u128::from_le_bytes(*start);
-        start as u64 & self.masks[0] == self.words[0]
-            && (start >> 64) as u64 & self.masks[1] == self.words[1]
-            && (self.encoded.len() <= 16 || bytes.starts_with(self.encoded))
+        let differing =
+            (start as u64 & self.masks[0] ^ self.words[0]) | ((start >> 64) as u64 & self.masks[1] ^ self.words[1]);
+        (differing == 0).then(|| &bytes[self.encoded.len()..])
+    }
+
+    #[inline(never)]
+    fn strip_slowly<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
+        let (start, rest) = bytes.split_at_checked(self.encoded.len())?;
+        are_equal(start, self.encoded).then_some(rest)
+    }
+
+    /// Splits off its value, and keeps that if it is wanted. Returns the remaining bytes.
+    #[inline(always)]
+    fn take_value<'a>(&self, bytes: &'a [u8], values: &mut [Cow<'a, [u8]>]) -> Option<&'a [u8]> {
+        let (value, rest) = cbor::split_item(bytes)?;
+        if let Some(wanted) = self.wanted.filter(|_| !matches!(value, cbor::UNDEFINED)) {
+            values[wanted] = Some(value).filter(|value| !is_special(value))?.into();
+        }
+        Some(rest)
     }
 }
 

@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 use core::{cmp::Ordering, mem};
 
+use crate::causality::compare_bytes;
+
 /// The first positions, in one direction, of all that were offered.
 #[derive(Debug)]
 pub(super) struct Positions {
@@ -38,6 +40,20 @@ impl Positions {
 
     pub(super) fn len(&self) -> usize {
         self.items.len()
+    }
+
+    /// Returns whether enough positions are better than any that begins with these sort keys. No sort
+    /// key begins with another one, so they decide unless they are equal.
+    pub(super) fn excludes(&self, sort_keys: &[u8]) -> bool {
+        self.worst.is_some_and(|worst| {
+            let order = compare_bytes(sort_keys, &worst.position(&self.bytes)[..worst.id_at as usize]);
+            order
+                == if self.is_reverse {
+                    Ordering::Less
+                } else {
+                    Ordering::Greater
+                }
+        })
     }
 
     /// Adds a position with the offset of its id, unless enough better ones are known. Returns

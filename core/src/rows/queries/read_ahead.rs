@@ -9,7 +9,7 @@ use super::row_walk::{LentRow, RowWalk};
 use crate::{
     causality::{Entry, LentEntry},
     limits::INLINE_BYTES_MAX,
-    rows::{SearchTexts, rank_order},
+    rows::SearchTexts,
     store::{Scan, Store},
 };
 
@@ -46,10 +46,9 @@ impl ReadAhead {
         Some((from, until))
     }
 
-    /// Adds the entries of the next page, which covers the keys before `until`.
+    /// Adds the sorted entries of the next page, which covers the keys before `until`.
     pub fn push(&mut self, mut entries: Vec<Entry>, until: &str) {
         entries.retain(|entry| *self.until <= *entry.key && *entry.key < *until);
-        entries.sort_by(rank_order);
         self.entries.append(&mut entries);
         self.until = until.into();
     }

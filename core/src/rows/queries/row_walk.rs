@@ -86,7 +86,7 @@ impl<'a> RowWalk<'a> {
         let mut touched = 0;
         for entry in &self.batch[kept..] {
             let value = entry.value.loaded().map_or(&[][..], |value| value);
-            for byte in [value.first(), value.last()] {
+            for byte in [value.first(), value.get(64), value.get(128), value.last()] {
                 touched ^= byte.unwrap_or(&0);
             }
         }

@@ -11,7 +11,7 @@ use super::{
 use crate::rows::{ValueSource, entries_of};
 
 /// About the most work in one step; see [`Cost`]. That takes some milliseconds.
-pub(super) const STEP_WORK: usize = 12 * 1024;
+pub(super) const STEP_WORK: usize = 24 * 1024;
 
 /// About the bytes of a segment, and the most that one step loads.
 pub(super) const SEGMENT_BYTES: usize = 512 * 1024;

@@ -97,6 +97,12 @@ impl<'a> Selector<'a> {
 
     /// Returns the position of the last row, and the offset of its id in that.
     pub(super) fn position(&mut self, id: &str) -> (&[u8], usize) {
+        self.sort_keys();
+        self.with_id(id)
+    }
+
+    /// Returns the position of the last row without its id.
+    pub(super) fn sort_keys(&mut self) -> &[u8] {
         self.key.clear();
         for slot in &self.order {
             let start = self.key.len();
@@ -105,6 +111,11 @@ impl<'a> Selector<'a> {
                 self.key[start..].iter_mut().for_each(|byte| *byte = !*byte);
             }
         }
+        &self.key
+    }
+
+    /// Completes [`Self::sort_keys`] to [`Self::position`].
+    pub(super) fn with_id(&mut self, id: &str) -> (&[u8], usize) {
         let id_at = self.key.len();
         self.key.extend_from_slice(id.as_bytes());
         (&self.key, id_at)

@@ -96,7 +96,8 @@ fn write_escaped(rank: u8, bytes: &[u8], out: &mut Vec<u8>) {
     // A value that is truncated gets another byte, so that it does not equal its beginning.
     let mark = (bytes.len() > SIGNIFICANT_BYTES_MAX).then_some(&0);
     out.push(rank);
-    if mark.is_none() && bytes.iter().all(|byte| *byte > 1) {
+    // In wasm, a copy is a call of the host, which takes longer than a few bytes do.
+    if mark.is_none() && bytes.len() > 16 && bytes.iter().all(|byte| *byte > 1) {
         out.extend_from_slice(bytes);
     } else {
         for byte in bytes.iter().take(SIGNIFICANT_BYTES_MAX).chain(mark) {

@@ -112,7 +112,10 @@ impl Tally {
     fn add_selected(&mut self, query: &Query, selector: &mut Selector<'_>, id: &str) -> bool {
         let (is_sorted, is_bounded) = (matches!(query.selection, Selection::Rows), query.is_bounded());
         if is_sorted || is_bounded {
-            let (position, id_at) = selector.position(id);
+            if self.best.excludes(selector.sort_keys()) {
+                return false;
+            }
+            let (position, id_at) = selector.with_id(id);
             if is_bounded && (*position < query.from[..] || query.until[..] <= *position) {
                 return false;
             } else if is_sorted {

@@ -21,7 +21,7 @@ pub(super) use self::{
     walk::{Siblings, Walk},
 };
 use super::{Scan, authors::CompactDot, live_index::LiveIndex, removals::Removes, slab::Slab};
-use crate::causality::Key;
+use crate::causality::{Key, compare_keys};
 
 /// The page of an entry, and its index there. Each insertion or removal may move other entries, so
 /// only a dot names an entry for longer.
@@ -114,7 +114,7 @@ impl Pages {
         let exists = walk
             .clone()
             .step()
-            .is_some_and(|first| compare(first.key(), key).is_eq());
+            .is_some_and(|first| compare_keys(first.key(), key).is_eq());
         Siblings {
             walk: exists.then_some(walk),
             has_begun: false,
@@ -168,7 +168,7 @@ impl Pages {
         let mut position = self.search(key, outranks);
         let sibling = |is_reverse| {
             let neighbour = Walk::new(&self.pages, position, OPEN_END, is_reverse).step()?;
-            compare(neighbour.key(), key).is_eq().then_some(neighbour.slot)
+            compare_keys(neighbour.key(), key).is_eq().then_some(neighbour.slot)
         };
         entry.lead = match (sibling(true), sibling(false)) {
             (Some(_), _) => Lead::Later,
@@ -241,13 +241,13 @@ impl Pages {
     /// Returns the position after all lesser keys, and after those siblings for which `is_before`
     /// holds.
     fn search(&self, key: &str, is_before: &dyn Fn(&EntrySlot) -> bool) -> Position {
-        let precedes = |page: &Page, entry: &EntrySlot| match compare(page.key(entry), key) {
+        let precedes = |page: &Page, entry: &EntrySlot| match compare_keys(page.key(entry), key) {
             Ordering::Equal => is_before(entry),
             order => order.is_lt(),
         };
         let begins_before = |number: &PageNumber| {
             let page = &self.pages[*number];
-            match compare(&page.bound, key) {
+            match compare_keys(&page.bound, key) {
                 Ordering::Equal => precedes(page, page.at(0)),
                 order => order.is_lt(),
             }
@@ -380,7 +380,7 @@ impl Pages {
         }
         // Only the pages of one key have the same bound.
         let first =
-            1 + self.sorted[1..].partition_point(|other| compare(&self.pages[*other].bound, &page.bound).is_lt());
+            1 + self.sorted[1..].partition_point(|other| compare_keys(&self.pages[*other].bound, &page.bound).is_lt());
         let offset = self.sorted[first..].iter().position(|other| *other == number);
         first + offset.expect("each page is listed")
     }
@@ -394,20 +394,4 @@ fn slot_of(page: PageNumber, index: usize) -> Slot {
 #[inline(always)]
 fn split(slot: Slot) -> (PageNumber, usize) {
     (slot >> INDEX_BITS, (slot & ((1 << INDEX_BITS) - 1)) as usize)
-}
-
-/// Compares by words. Neighbouring keys have a long common prefix, and wasm's `memcmp` goes by
-/// bytes.
-fn compare(one: &str, other: &str) -> Ordering {
-    let (mut one, mut other) = (one.as_bytes(), other.as_bytes());
-    while let Some(((word, rest), (other_word, other_rest))) = one.split_first_chunk().zip(other.split_first_chunk()) {
-        let differing = u64::from_le_bytes(*word) ^ u64::from_le_bytes(*other_word);
-        if differing != 0 {
-            let at = differing.trailing_zeros() as usize / 8;
-            return word[at].cmp(&other_word[at]);
-        }
-        one = rest;
-        other = other_rest;
-    }
-    one.cmp(other)
 }
