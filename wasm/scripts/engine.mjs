@@ -143,13 +143,15 @@ function adaptBindings({ bindings, types }, mark) {
   }
   const names = 'MessageChannel, setTimeout, WebSocket, guardExports, foldCharacter';
   const prelude = `let ${names};\nexport function useRuntime(runtime) { ({ ${names} } = runtime); }\n`;
-  const check = `if (!WebAssembly.Module.customSections(module, '${mark}').length) throw new Error('another engine');`;
-  writeFileSync(bindings, `${prelude}${before}${check}\nwasm = guardExports(instance.exports);${after}`);
+  const marked = `export const ENGINE_MARK = '${mark}';\n`;
+  const check = `if (!WebAssembly.Module.customSections(module, ENGINE_MARK).length) throw new Error('another engine');`;
+  writeFileSync(bindings, `${prelude}${marked}${before}${check}\nwasm = guardExports(instance.exports);${after}`);
   const declarations = readFileSync(types, 'utf8')
     // Applications that import the package's types need not have the library that declares it.
     .replaceAll('[Symbol.dispose](): void;', '')
     // Plain values are copies, so changing one would not change the engine.
     .replace(/^ {4}(?=\w+\??: )/gm, '    readonly ')
     .replace(/(?<=: |\| |<)(\w+|\([^()]*\))\[\]/g, 'readonly $&');
-  writeFileSync(types, `${declarations}\nexport function useRuntime(runtime: object): void;\n`);
+  const added = 'export function useRuntime(runtime: object): void;\nexport const ENGINE_MARK: string;';
+  writeFileSync(types, `${declarations}\n${added}\n`);
 }

@@ -71,11 +71,17 @@ impl Preview {
     /// valid for a store that hides the entries which have expired by `now`.
     pub fn read<'a>([base, patch]: [&'a [u8]; 2], version: &PreviewVersion, now: Timestamp) -> Option<[&'a [u8]; 2]> {
         let open = |key: Key<'_>, record| unseal(&key.bytes(), record, key.name()).ok();
-        let patch = open(Key::PreviewPatch, patch)?.strip_prefix(&version.0[..])?;
-        let (start, patch) = patch.split_first_chunk()?;
-        let (end, patch) = patch.split_first_chunk()?;
-        let is_valid = (u64::from_le_bytes(*start)..u64::from_le_bytes(*end)).contains(&now.0);
-        is_valid.then_some([open(Key::Preview, base)?, patch])
+        let patch = open(Key::PreviewPatch, patch)?;
+        let (offset, _) = Self::read_header(patch, version).filter(|(_, valid)| valid.contains(&now))?;
+        Some([open(Key::Preview, base)?, &patch[offset..]])
+    }
+
+    /// Returns the offset of the caller's bytes in a patch, and its times, if it has this version.
+    pub fn read_header(patch: &[u8], version: &PreviewVersion) -> Option<(usize, Range<Timestamp>)> {
+        let (start, rest) = patch.strip_prefix(&version.0[..])?.split_first_chunk()?;
+        let (end, rest) = rest.split_first_chunk()?;
+        let time = |bytes: &[u8; 8]| Timestamp(u64::from_le_bytes(*bytes));
+        Some((patch.len() - rest.len(), time(start)..time(end)))
     }
 }
 

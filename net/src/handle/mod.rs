@@ -4,7 +4,7 @@ mod backups;
 mod local_records;
 mod queries;
 
-use std::{future::Future, sync::Arc};
+use std::{future::Future, ops::Range, sync::Arc};
 
 use gossipstore_core::{
     id::{Dot, MemberId, PresenceHost, PresenceId, StoreId},
@@ -12,6 +12,7 @@ use gossipstore_core::{
     presence::PresenceDiff,
     replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, ValueState, Write, WriteBatch},
     rows::RowKey,
+    time::Timestamp,
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -184,6 +185,13 @@ impl Handle {
     pub fn preview_changes(&self) -> Option<Vec<Key>> {
         self.replica
             .with_disk(|disk, replica| disk.preview_changes(replica.store()))
+    }
+
+    /// Checks that a stored record is the patch of the present state. Returns the offset of the
+    /// saved bytes in it, and the times on this device's clock between which it counts.
+    pub fn check_preview(&self, record: &[u8]) -> Option<(usize, Range<Timestamp>)> {
+        self.replica
+            .with_disk(|disk, replica| disk.check_preview(record, replica))
     }
 
     /// Returns the access to the bytes of files.

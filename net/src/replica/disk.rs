@@ -1,6 +1,6 @@
 //! The work that waits for the storage, and the storage's health.
 
-use std::{collections::VecDeque, mem, sync::Arc};
+use std::{collections::VecDeque, mem, ops::Range, sync::Arc};
 
 use gossipstore_core::{
     causality::Key,
@@ -8,6 +8,7 @@ use gossipstore_core::{
     id::Peer,
     replica::{BatchId, CommandError, Input, LostUpdates, Replica, StorageFailure, ValueRef},
     store::{Batch, Store, Totals},
+    time::Timestamp,
 };
 
 use super::preview::TrackedPreview;
@@ -135,6 +136,13 @@ impl DiskState {
     /// See [`Handle::preview_changes`](crate::Handle::preview_changes).
     pub(crate) fn preview_changes(&self, store: &Store) -> Option<Vec<Key>> {
         self.preview.as_ref()?.changes(store)
+    }
+
+    /// See [`Handle::check_preview`](crate::Handle::check_preview).
+    pub(crate) fn check_preview(&self, record: &[u8], replica: &Replica) -> Option<(usize, Range<Timestamp>)> {
+        let (offset, valid) = Preview::read_header(record, &PreviewVersion::new(replica.digest(), self.totals))?;
+        let own = |time: Timestamp| Timestamp(time.0.saturating_sub(replica.expiry_ahead_ms()));
+        Some((offset, own(valid.start)..own(valid.end)))
     }
 
     /// Takes the records of the preview that wait for the storage writer.

@@ -213,6 +213,7 @@ impl Storage for IndexedDb {
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
         self.log_rotation.on_write();
+        self.database.opened.announce_write();
         let connection = match self.database.connected() {
             Ok(connection) => connection,
             Err(error) => return Box::pin(ready(Err(error))),

@@ -29,6 +29,9 @@ extern "C" {
     #[wasm_bindgen(method, js_name = newWatchdog)]
     pub(super) fn new_watchdog(this: &OpenedDatabase, on_silence: &Function) -> Watchdog;
 
+    #[wasm_bindgen(method, js_name = onWrite)]
+    pub(super) fn announce_write(this: &OpenedDatabase);
+
     #[wasm_bindgen(method, js_name = newLogRotation)]
     pub(super) fn new_log_rotation(this: &OpenedDatabase) -> LogRotation;
 

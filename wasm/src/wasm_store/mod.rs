@@ -249,6 +249,14 @@ impl WasmStore {
         self.handle().map(|handle| handle.save_preview(prefixes, base, patch))
     }
 
+    /// Checks that the stored record of the patch is current. Returns the offset of the saved bytes
+    /// in it, and the times on this device's clock between which none of its keys expires.
+    #[wasm_bindgen(js_name = checkPreview)]
+    pub fn check_preview(&self, record: &[u8]) -> Option<Vec<f64>> {
+        let (offset, valid) = self.handle().ok()?.check_preview(record)?;
+        Some([offset as f64, valid.start.0 as f64, valid.end.0 as f64].into())
+    }
+
     /// Returns the keys under these prefixes that have changed since, or `undefined` if unknown.
     #[wasm_bindgen(js_name = previewChanges)]
     pub fn preview_changes(&self) -> Result<Option<Vec<String>>, Failure> {

@@ -95,6 +95,9 @@ export async function connect(one: GossipStore<AnySchema>, other: GossipStore<An
   if (one.internals.shared === other.internals.shared) {
     throw new Error('connect: both are the same replica; join the store a second time under another name');
   }
+  // A store may show its stored screen, while its engine still starts.
+  const starting = [one, other].filter(({ internals: { shared, host } }) => !shared.local && !host.endedBy);
+  if (starting.length > 0) await Promise.all(starting.map(({ internals }) => internals.host.call({ call: 'status' })));
   return linkDirectly(hostOf(one), hostOf(other));
 }
 

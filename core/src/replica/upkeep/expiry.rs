@@ -76,6 +76,11 @@ impl Replica {
             .is_some_and(|at| at <= self.upkeep.expiry.later(now))
     }
 
+    /// Returns by how many milliseconds the time for hiding is ahead of the own clock at an opening.
+    pub fn expiry_ahead_ms(&self) -> u64 {
+        self.upkeep.expiry.relay_ahead_ms.max(0).unsigned_abs()
+    }
+
     /// Hides some entries that have expired, or shows them again if the time has gone back.
     pub(in crate::replica) fn hide_expired(&mut self, now: Timestamp) {
         if self.store.is_idle() && self.merge.is_none() && self.commands.job.is_none() {

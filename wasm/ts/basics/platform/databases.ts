@@ -43,6 +43,8 @@ export class OpenedDatabase {
    * does that with all databases of the origin.
    */
   readonly damage: string | undefined;
+  /** The engine calls it before each of its write transactions. */
+  onWrite = () => {};
 
   constructor(database: IDBDatabase, damage: string | undefined) {
     this.database = database;
@@ -79,9 +81,13 @@ export class OpenedDatabase {
     return unlessSilent(result);
   }
 
-  /** Changes an object store. Resolves when that is durable. */
-  async write(name: string, change: (objects: IDBObjectStore) => void): Promise<void> {
-    const transaction = this.database.transaction(name, 'readwrite', { durability: 'strict' });
+  /** Changes an object store. By default it resolves when that is durable. */
+  async write(
+    name: string,
+    change: (objects: IDBObjectStore) => void,
+    durability: IDBTransactionDurability = 'strict',
+  ): Promise<void> {
+    const transaction = this.database.transaction(name, 'readwrite', { durability });
     change(transaction.objectStore(name));
     return unlessSilent(endOf(transaction));
   }

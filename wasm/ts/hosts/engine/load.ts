@@ -8,7 +8,13 @@
 import { GossipStoreError } from '../../basics/errors.js';
 import { engineChoice } from '../../basics/platform/engine-choice.js';
 import { setTimeout } from '../../basics/platform/timers.js';
-import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from '../../basics/platform/wasm-source.js';
+import {
+  configuredWasm,
+  dropConfiguredFile,
+  findWasm,
+  type Wasm,
+  wasmNotFound,
+} from '../../basics/platform/wasm-source.js';
 import * as published from '../../gossipstore.js';
 import { guardExports, knownDefect, reportPanic } from '../requests/defects.js';
 import { MessageChannel, provideWebSocket, WebSocket } from './background.js';
@@ -28,6 +34,33 @@ export type Bindings = Pick<
 >;
 
 let starting: Promise<Bindings> | undefined;
+
+/** The file that `compileEngine` has asked for, until the engine is started with it. */
+let requested: Promise<Wasm> | undefined;
+
+/**
+ * Fetches and compiles the engine, which leaves this thread free. Resolves to whether nothing can
+ * fail at its start any more. `loadWasm` reports a failure.
+ */
+export async function compileEngine(): Promise<boolean> {
+  const { debug } = engineChoice();
+  try {
+    const source = configuredWasm() ?? locate(debug?.url ?? publishedUrl);
+    if (starting || !(source instanceof URL)) return false;
+    requested ??= findWasm(source).then<Wasm>((file) =>
+      // Browsers compile a response while it arrives only if it has this type.
+      file instanceof Response && file.headers.get('content-type') === 'application/wasm'
+        ? WebAssembly.compileStreaming(file)
+        : file,
+    );
+    const module = await requested;
+    const mark = (debug?.bindings ?? published).ENGINE_MARK;
+    return module instanceof WebAssembly.Module && WebAssembly.Module.customSections(module, mark).length > 0;
+  } catch {
+    requested = undefined;
+    return false;
+  }
+}
 
 /**
  * Returns the started engine, and starts it if necessary. A failure is not cached: the next call
@@ -52,7 +85,11 @@ async function start(): Promise<Bindings> {
   bindings.useRuntime({ MessageChannel, setTimeout, WebSocket, guardExports, foldCharacter });
   const source = configuredWasm() ?? locate(debug?.url ?? publishedUrl);
   const isUrl = source instanceof URL;
-  const instantiate = async () => bindings.default({ module_or_path: isUrl ? await findWasm(source) : source });
+  const instantiate = async () => {
+    const file = isUrl ? (requested ?? findWasm(source)) : source;
+    requested = undefined;
+    return bindings.default({ module_or_path: await file });
+  };
   try {
     // Tries once more if the download was interrupted, for example because the page entered the
     // back/forward cache.

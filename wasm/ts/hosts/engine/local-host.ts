@@ -72,6 +72,8 @@ export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
   readonly local = this;
   state: StoreState | undefined;
+  /** See `OpenedDatabase`. */
+  onWrite = () => {};
   readonly #load: () => Promise<Bindings>;
   #phase: Phase = { is: 'new' };
   readonly #listeners = new Set<(event: HostEvent) => void>();
@@ -334,6 +336,7 @@ export class LocalHost implements StoreHost {
     // A tab that has ended while the engine was loading must not create the database.
     if (signal.aborted) throw SUPERSEDED;
     const database = given.storage === 'indexeddb' ? await connect(given) : undefined;
+    if (database) database.onWrite = () => this.onWrite();
     const onEvent = (event: EngineEvent) => this.#onEvent(event);
     const engine = await openEngine(bindings, given, database, signal, onEvent);
     const { store, request, settings, areSettingsKnown, unstored } = engine;

@@ -1,7 +1,11 @@
 import { type Failure, isStorageFailure } from '../../basics/errors.js';
 import { changedOption } from '../../data/options.js';
 import { LocalHost } from '../engine/local-host.js';
+import { preconnect } from '../relays/preconnect.js';
 import { type HostEvent, TABS_VERSION } from '../requests/host.js';
+import { mayHaveScreen } from '../screen/screen-record.js';
+import { ScreenWriter } from '../screen/screen-writer.js';
+import { StoredScreen } from '../screen/stored-screen.js';
 import type { Announcement, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import type { OutgoingCall } from './outbox.js';
@@ -25,6 +29,8 @@ export class Leader {
   readonly #settings: Settings;
   /** `undefined` until the store is open. */
   #server: TabServer | undefined;
+  /** Answers the tab's first views until then. */
+  screen: StoredScreen | undefined;
   #hasEnded = false;
   #hasFailed = false;
   /** Whether writes fail for another reason than a full disk, which all tabs share. */
@@ -58,6 +64,12 @@ export class Leader {
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
     this.host.subscribe((event) => this.#onHostEvent(event));
+    // Another tab may have given the store other options than those of this one.
+    const hasScreen = mayHaveScreen(tab.request) && !changedOption(tab.requested, this.#settings);
+    if (hasScreen && !tab.state && !takesOver) await this.#showScreen();
+    if (this.#hasEnded) return;
+    const writer = new ScreenWriter(tab.request, this.host, () => tab.leadership.isStolen());
+    if (hasScreen) this.host.onWrite = () => writer.onWrite();
     const disconnected = tab.state?.status.disconnected;
     const database = tab.state?.opened.database;
     try {
@@ -78,6 +90,7 @@ export class Leader {
       this.#handOverIfHidden();
     });
     this.#server = server;
+    this.screen = undefined;
     this.publishPresence();
     tab.events.onOpened(this.host.opened());
     this.#announce();
@@ -135,7 +148,9 @@ export class Leader {
    */
   close(): Promise<string | undefined> {
     this.#tab.outbox.route(undefined);
-    this.#server?.close();
+    // `end` aborts an opening.
+    if (!this.#server) return Promise.resolve(undefined);
+    this.#server.close();
     return this.host.call({ call: 'close' }).catch((failure: Failure) => {
       if (!isEndOfTerm(failure) && !this.#hasEnded) this.#tab.events.onEvent({ event: 'error', failure });
       return undefined;
@@ -150,6 +165,19 @@ export class Leader {
     globalThis.document?.removeEventListener('freeze', this.#onFreeze);
     this.#server?.end();
     this.host.supersede();
+  }
+
+  /** Opens the store for the tab from its stored screen, if it has a valid one. */
+  async #showScreen(): Promise<void> {
+    const tab = this.#tab;
+    preconnect(tab.request);
+    const screen = await StoredScreen.read(tab.request);
+    if (!screen || this.#hasEnded) return;
+    this.screen = screen;
+    const shown = screen.shown();
+    tab.settings = mergeSettings(this.#settings, tab.settings);
+    tab.events.onOpened(screen.opened);
+    await shown;
   }
 
   #onHostEvent(event: HostEvent): void {

@@ -123,9 +123,14 @@ export class SharedHost implements StoreHost {
         tab.presence = request;
         role.publishPresence();
         return Promise.resolve();
-      default:
+      default: {
         if (role instanceof Follower) this.#alert(tab);
-        return tab.outbox.call(request);
+        const page = role instanceof Leader && role.screen?.find(request);
+        // The engine gets it in any case, because it stores the pages that it is asked for.
+        const reply = tab.outbox.call(request);
+        if (page) reply.catch(() => {});
+        return page ? Promise.resolve(page) : reply;
+      }
     }
   }
 
