@@ -250,7 +250,7 @@ impl Opening {
         if self.history.has_left_relay || self.catalog.is_damaged() {
             return None;
         }
-        let (point_reader, totals) = self.loading.opening().point_reader()?;
+        let (point_reader, totals) = self.loading.point_reader()?;
         let digest = self.loading.opening().vector().digest();
         Some(PartialStore {
             store: self.store(),

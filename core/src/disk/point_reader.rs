@@ -1,6 +1,6 @@
 //! Reading single keys while the rest of a disk is still being read.
 
-use alloc::vec::Vec;
+use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     DiskError, page,
@@ -14,12 +14,15 @@ use crate::{
     store::{BLOCK_DOTS_MAX, Origin, Store},
 };
 
+/// An entry of the journal, and the number of its commit.
+pub(super) type Journaled = (Entry, u64);
+
 /// Reads single keys. It holds the entries that the journal has added and the dots that the journal
 /// has removed, and applies both to the stored page of a key.
 #[derive(Clone, Debug)]
 pub struct PointReader {
-    /// In no order. Few keys are read, so a search for each is cheaper than sorting.
-    pub(super) added: Vec<Entry>,
+    /// By key, and the winner of each key first. The reader of the whole disk shares them.
+    pub(super) added: Arc<Vec<Journaled>>,
     pub(super) removed: OrderedSet<Dot>,
     /// Whether the journal was ever truncated, so that each key has a page.
     pub(super) has_pages: bool,
@@ -54,7 +57,7 @@ impl PointReader {
         };
         // Add the entries of the journal. If an entry is in both, its value may have arrived after
         // the page was written.
-        for entry in self.added.iter().filter(|entry| entry.key == *key) {
+        for (entry, _) in self.added_from(key).iter().take_while(|(entry, _)| entry.key == *key) {
             match entries.iter_mut().find(|other| other.dot == entry.dot) {
                 None => entries.push(entry.clone()),
                 Some(on_page) if !entry.deferred => *on_page = entry.clone(),
@@ -79,6 +82,19 @@ impl PointReader {
     }
 
     /// Returns the entries of a key in its page, without those that the journal removed.
+    /// Returns about how much memory the entries of the journal take, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        let bytes = |(entry, _): &Journaled| {
+            size_of::<Journaled>() + entry.key.len() + entry.value.loaded().map_or(0, |value| value.len())
+        };
+        self.added.iter().map(bytes).sum::<usize>() as u64
+    }
+
+    /// Returns the entries of the journal from a key on.
+    pub(super) fn added_from(&self, key: &str) -> &[Journaled] {
+        &self.added[self.added.partition_point(|(entry, _)| *entry.key < *key)..]
+    }
+
     fn page_entries(&self, key: &str, record_key: &[u8], record: &[u8]) -> Result<Vec<Entry>, DiskError> {
         let RecordKey::Page(first) = RecordKey::parse(record_key)? else {
             return Ok(Vec::new());

@@ -4,6 +4,7 @@ use alloc::{string::String, vec::Vec};
 
 use super::{
     DiskError, PointReader, page,
+    point_reader::Journaled,
     record::{Key as RecordKey, unseal},
 };
 use crate::{
@@ -18,9 +19,8 @@ pub struct RangeReader<'a> {
     journal: &'a PointReader,
     from: String,
     until: String,
-    /// The entries of the range that the journal has added and that are not returned yet, the last
-    /// one first.
-    added: Vec<&'a Entry>,
+    /// The entries of the journal that are not passed yet.
+    added: &'a [Journaled],
     /// The entries of the last page. They wait here until the first key of the next page is known.
     page: Vec<Entry>,
     /// The key at or before which the next page has to begin, if there has to be one.
@@ -30,13 +30,7 @@ pub struct RangeReader<'a> {
 impl<'a> RangeReader<'a> {
     /// Begins with the keys from `from` up to, but without, `until`.
     pub fn new(journal: &'a PointReader, from: String, until: String) -> Self {
-        let mut added = Vec::from_iter(
-            journal
-                .added
-                .iter()
-                .filter(|entry| (&*from..&*until).contains(&&*entry.key)),
-        );
-        added.sort_by(|one, other| rank_order(other, one));
+        let added = journal.added_from(&from);
         Self {
             expected: journal.has_pages.then(|| from.as_str().into()),
             journal,
@@ -93,7 +87,10 @@ impl<'a> RangeReader<'a> {
                 .filter(|entry| !self.journal.removed.contains(&entry.dot)),
         );
         let on_page = out.len();
-        while let Some(entry) = self.added.pop_if(|entry| *entry.key < *end) {
+        while let [(entry, _), later @ ..] = self.added
+            && *entry.key < *end
+        {
+            self.added = later;
             match out[start..on_page].binary_search_by(|other| rank_order(other, entry)) {
                 // It has become hollow, or its value has arrived, since the page was written.
                 Ok(at) if !entry.deferred && !out[start + at].value.is_hollow() => out[start + at] = entry.clone(),

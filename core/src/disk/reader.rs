@@ -1,11 +1,12 @@
 //! Reading the records of a disk when a store is opened.
 
-use alloc::{collections::VecDeque, vec::Vec};
-use core::mem;
+use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
+use core::{cmp::Ordering, mem};
 
 use super::{
     DiskError, PointReader, Sizes, StoragePlanner, commit, page,
     planner::Layout,
+    point_reader::Journaled,
     record::{FIRST_COMMIT, Key as RecordKey, Transaction, unseal},
     ring,
     state::{State, VERSIONS},
@@ -15,6 +16,7 @@ use crate::{
     files::Catalog,
     id::{Dot, StoreId},
     ordered::OrderedMap,
+    rows::rank_order,
     store::{IdempotencyLog, OwnAuthors, Totals},
 };
 
@@ -36,9 +38,13 @@ pub struct DiskReader {
     idempotency_log: IdempotencyLog,
     /// The events that the journal removed, each with the first commit that did.
     removed: OrderedMap<Dot, u64>,
-    /// The entries that the journal added and did not remove again, each with its commit. If an
-    /// entry is in a page as well, it is taken from there.
-    added: OrderedMap<Dot, (Entry, u64)>,
+    /// The entries that the journal added and did not remove again, while its commits are read.
+    added: OrderedMap<Dot, Journaled>,
+    /// The same afterwards, sorted like a page. If an entry is in a page as well, it is taken from
+    /// there. The others are taken between those, so that the store is filled in order.
+    sorted: Arc<Vec<Journaled>>,
+    /// How many of them were passed.
+    sorted_taken: usize,
     /// The size of the store, from the state record or from the last commit that has totals.
     totals: Option<Totals>,
     /// Records of removals that the caller has not taken yet, the oldest first.
@@ -115,6 +121,8 @@ impl DiskReader {
             idempotency_log: IdempotencyLog::default(),
             removed: OrderedMap::new(),
             added: OrderedMap::new(),
+            sorted: Arc::default(),
+            sorted_taken: 0,
             totals: None,
             records: VecDeque::new(),
             entries: VecDeque::new(),
@@ -297,9 +305,9 @@ impl DiskReader {
 
     /// Returns a reader for single keys. Call this once all commits are read, and before anything
     /// else is taken.
-    pub fn point_reader(&self) -> PointReader {
+    pub fn point_reader(&mut self) -> PointReader {
         PointReader {
-            added: self.added.values().map(|(entry, _)| entry.clone()).collect(),
+            added: self.sorted_journal(),
             removed: self.removed.keys().copied().collect(),
             has_pages: self
                 .state
@@ -376,8 +384,8 @@ impl DiskReader {
         self.expect_page(None)?;
         self.past_pages = true;
         self.close_page(None);
-        for (entry, commit) in mem::take(&mut self.added).into_values() {
-            self.add_from_journal(entry, commit);
+        for (entry, commit) in &mem::take(&mut self.sorted)[self.sorted_taken..] {
+            self.add_from_journal(entry.clone(), *commit);
         }
         Ok(())
     }
@@ -462,9 +470,21 @@ impl DiskReader {
         Ok(())
     }
 
+    /// Returns the entries of the journal. Call this once all commits are read.
+    fn sorted_journal(&mut self) -> Arc<Vec<Journaled>> {
+        if !self.added.is_empty() {
+            let mut sorted = Vec::with_capacity(self.added.len());
+            sorted.extend(mem::take(&mut self.added).into_values());
+            sorted.sort_by(|(one, _), (other, _)| rank_order(one, other));
+            self.sorted = sorted.into();
+        }
+        Arc::clone(&self.sorted)
+    }
+
     /// Takes the entries of the last page up to the first key of the next one. Entries with later
     /// keys are outdated.
     fn close_page(&mut self, next: Option<&Key>) {
+        let journal = self.sorted_journal();
         for entry in mem::take(&mut self.page) {
             if next.is_some_and(|next| entry.key >= *next) {
                 // A split has moved the entry, and was interrupted before it rewrote this page.
@@ -472,7 +492,15 @@ impl DiskReader {
                 self.layout.outdated.extend(first);
                 continue;
             }
-            let in_journal = self.added.remove(&entry.dot);
+            let mut in_journal = None;
+            for (added, commit) in &journal[self.sorted_taken..] {
+                match rank_order(added, &entry) {
+                    Ordering::Less => self.add_from_journal(added.clone(), *commit),
+                    Ordering::Equal => in_journal = Some((added.clone(), *commit)),
+                    Ordering::Greater => break,
+                }
+                self.sorted_taken += 1;
+            }
             if let Some(commit) = self.removed.get(&entry.dot) {
                 self.layout.outdated.push((entry.key.clone(), *commit));
                 record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);

@@ -88,6 +88,12 @@ impl Loader {
         Ok(())
     }
 
+    /// Counts so many bytes of the caller towards the limit of the values, until the store is loaded.
+    /// A wasm memory never shrinks, so its peak matters.
+    pub fn reserve(&mut self, bytes: u64) {
+        self.store.value_cache.reserve(bytes);
+    }
+
     /// Adds the value of an entry. It is ignored if the entry has one or if its hash differs.
     pub fn supply(&mut self, dot: &Dot, value: Value) {
         self.store.supply(dot, value);
@@ -154,6 +160,7 @@ impl Loader {
                 store.sums.insert(key, sum);
             }
         }
+        store.value_cache.reserve(0);
         store.vector = vector;
         store.frontier = frontier;
         // Also those without live entries: their deletes may have lost all other copies.

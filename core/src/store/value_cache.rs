@@ -32,6 +32,8 @@ pub(super) struct ValueCache {
     count: usize,
     bytes: u64,
     pinned_bytes: u64,
+    /// The memory outside the store that counts towards the limit.
+    reserved_bytes: u64,
 }
 
 impl ValueCache {
@@ -41,6 +43,7 @@ impl ValueCache {
             count: 0,
             bytes: 0,
             pinned_bytes: 0,
+            reserved_bytes: 0,
         }
     }
 
@@ -65,8 +68,13 @@ impl ValueCache {
         }
     }
 
+    /// Leaves so many bytes of the limit to the caller, up to half of it.
+    pub(super) fn reserve(&mut self, bytes: u64) {
+        self.reserved_bytes = bytes.min(self.limits.max_bytes() / 2);
+    }
+
     pub(super) fn exceeds_limits(&self) -> bool {
-        self.count > self.limits.max_items() || self.bytes > self.limits.max_bytes()
+        self.count > self.limits.max_items() || self.bytes > self.limits.max_bytes() - self.reserved_bytes
     }
 
     /// Returns the size of the values that cannot be evicted, in bytes.

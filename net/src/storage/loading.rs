@@ -4,9 +4,10 @@ use std::vec;
 
 use gossipstore_core::{
     budget::Budget,
-    disk::{JOURNAL_END, PAGES_END},
+    disk::{JOURNAL_END, PAGES_END, PointReader},
     files::Catalog,
     replica::{Opened, Opener, OpeningError},
+    store::Totals,
 };
 
 use crate::{
@@ -66,6 +67,11 @@ impl Loading {
 
     pub(crate) fn opening(&self) -> &Opener {
         &self.opening
+    }
+
+    /// See [`Opener::point_reader`].
+    pub(crate) fn point_reader(&mut self) -> Option<(PointReader, Totals)> {
+        self.opening.point_reader()
     }
 
     pub(crate) fn take_catalog(&mut self) -> Catalog {

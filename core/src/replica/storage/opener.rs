@@ -14,6 +14,9 @@ use crate::{
     time::{Clock, Timestamp},
 };
 
+/// How many entries a record loads. The journal may have a whole import between two pages.
+const ENTRIES_PER_RECORD_MAX: usize = 2_048;
+
 /// Why the records on a disk do not form a valid replica.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -69,12 +72,15 @@ impl Opener {
     /// If the records do not form a valid replica.
     pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<usize, OpeningError> {
         self.reader.push(key, record)?;
-        let mut loaded = 0;
-        while let Some(entry) = self.reader.next_entry() {
+        let (mut loaded, bodies) = (0, self.reader.take_bodies());
+        // A large value needs its entry.
+        while (loaded < ENTRIES_PER_RECORD_MAX || !bodies.is_empty())
+            && let Some(entry) = self.reader.next_entry()
+        {
             self.load(&entry)?;
             loaded += 1;
         }
-        for (dot, value) in self.reader.take_bodies() {
+        for (dot, value) in bodies {
             self.loader.supply(&dot, value);
         }
         Ok(loaded)
@@ -83,8 +89,10 @@ impl Opener {
     /// Returns a reader for single keys, to answer reads while the rest is being loaded, and the
     /// totals of the store. Call it *after the journal*: when exactly the records before
     /// [`JOURNAL_END`](crate::disk::JOURNAL_END) are read. `None` for an empty disk.
-    pub fn point_reader(&self) -> Option<(PointReader, Totals)> {
-        Some((self.reader.point_reader(), self.reader.totals()?))
+    pub fn point_reader(&mut self) -> Option<(PointReader, Totals)> {
+        let (totals, reader) = (self.reader.totals()?, self.reader.point_reader());
+        self.loader.reserve(reader.bytes());
+        Some((reader, totals))
     }
 
     /// Takes the catalog of files, after the journal.
@@ -113,7 +121,7 @@ impl Opener {
         Backlog::decode(self.reader.backlog(), self.vector()).map(|backlog| backlog.progress())
     }
 
-    /// Loads up to about `budget` of the entries that are not in pages. Call it after the last
+    /// Loads up to about `budget` of the remaining entries. Call it after the last
     /// record. Returns whether everything is loaded.
     ///
     /// # Errors

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{causality::Key, rows::ValueSource, store::Change, time::Timestamp};
 
-/// An index is built once its queries have read the store this often without it. Building costs
-/// about as much, so no series of queries takes much more than twice its shortest time.
+/// An index is built for a second query of its columns once the first has read about the whole
+/// store. A query that is merely repeated keeps its scan, until changes have cost it this many.
 const SCANS_BEFORE_INDEX: usize = 2;
 
 /// The least work that a query counts as. Otherwise nothing would build the index of a few rows.
@@ -82,7 +82,10 @@ impl QueryPlanner {
             Some(_) => {
                 !has_scan || plan.is_exact && query.offset == 0 && !matches!(query.selection, Selection::Groups(_))
             }
-            None => query.is_declared || owed > 0 && owed >= SCANS_BEFORE_INDEX * store.totals().row_keys,
+            None => {
+                let scans = if has_scan { SCANS_BEFORE_INDEX } else { 1 };
+                query.is_declared || owed > 0 && owed >= scans * store.totals().row_keys
+            }
         };
         if !uses_index {
             let mut work = owed + if has_scan { 0 } else { QUERY_WORK };
