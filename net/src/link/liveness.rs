@@ -49,6 +49,9 @@ const TIMEOUT_FACTOR_TTL: Duration = Duration::from_mins(1);
 const DIRECT_INTERVAL_MIN: Duration = Duration::from_secs(3);
 const DIRECT_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
+/// For how long the pings of a relay replace the own ones, which also measure the round trip.
+const RTT_TTL: Duration = Duration::from_mins(5);
+
 /// The kind of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
@@ -113,6 +116,8 @@ struct Tracked {
     used_at: Timestamp,
     answered_at: Timestamp,
     rtt: Option<Duration>,
+    /// When the round trip has to be measured again.
+    rtt_expires_at: Timestamp,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -198,6 +203,7 @@ impl Liveness {
             used_at: now,
             answered_at: now,
             rtt: None,
+            rtt_expires_at: now,
         });
     }
 
@@ -213,14 +219,18 @@ impl Liveness {
             let idle = Duration::from_millis(now.0.saturating_sub(tracked.used_at.0));
             (tracked.state, tracked.until) = (State::Idle, now + tracked.kind.interval(idle));
             tracked.answered_at = now;
-            tracked.rtt = Some(rtt);
+            // The first answer waits behind the start of a page, or behind its first sync.
+            if tracked.rtt.replace(rtt).is_some() {
+                tracked.rtt_expires_at = now + RTT_TTL;
+            }
         }
     }
 
     /// Counts the ping of a relay like its answer to an own one, so that only one end pings. One
     /// that finds an own ping due counts for nothing: it may have waited while the device slept.
     pub(crate) fn on_ping_received(&mut self, id: ConnectionId, now: Timestamp) {
-        let is_waiting = |tracked: &&mut Tracked| tracked.state == State::Idle && now < tracked.until;
+        let is_waiting =
+            |tracked: &&mut Tracked| tracked.state == State::Idle && now < tracked.until.min(tracked.rtt_expires_at);
         let tracked = self.connections.iter_mut().find(|tracked| tracked.id == id);
         if let Some(relay) = tracked.filter(|tracked| tracked.kind == Kind::Relay).filter(is_waiting) {
             relay.until = now + relay.kind.interval(Duration::ZERO);

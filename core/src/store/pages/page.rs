@@ -116,7 +116,8 @@ impl Page {
         full.keys.shrink_to_fit();
         self.entries.reserve_exact(full.len());
         self.order.reserve_exact(full.len());
-        self.keys.reserve_exact(full.keys.len() + full.keys.len() / 8);
+        let key_bytes = full.key_bytes();
+        self.keys.reserve_exact(key_bytes + key_bytes / 8);
     }
 
     /// Releases memory after several removals.
@@ -128,13 +129,19 @@ impl Page {
         }
     }
 
+    /// Returns the bytes of the keys that are in use. Only those may decide the size of a buffer,
+    /// which keeps it within the offsets of a [`KeySpan`].
+    fn key_bytes(&self) -> usize {
+        self.entries.iter().map(|entry| entry.key.len()).sum()
+    }
+
     fn search_order(&self, index: usize) -> usize {
         memchr::memchr(index as u8, &self.order).expect("each index is in the order")
     }
 
     /// Moves the keys that are in use to a new buffer, with room for so many bytes and some more.
     fn compact_keys(&mut self, room: usize) {
-        let bytes = room + self.entries.iter().map(|entry| entry.key.len()).sum::<usize>();
+        let bytes = room + self.key_bytes();
         let mut keys = String::with_capacity(bytes + bytes / 4);
         for index in 0..self.len() {
             self.entries[index].key = KeySpan::append(&mut keys, self.key(&self.entries[index]));
@@ -146,6 +153,7 @@ impl Page {
 impl KeySpan {
     fn append(keys: &mut String, key: &str) -> Self {
         assert!(key.len() >> LENGTH_BITS == 0, "the length of each key was checked");
+        assert!(keys.len() >> (u32::BITS - LENGTH_BITS) == 0, "a page has few keys");
         let span = Self((keys.len() as u32) << LENGTH_BITS | key.len() as u32);
         keys.push_str(key);
         span

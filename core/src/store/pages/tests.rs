@@ -210,3 +210,22 @@ fn keep_the_order_of_use_when_its_count_overflows() {
     }
     (0..=30).for_each(|_| model.evict());
 }
+
+#[test]
+fn keep_their_keys_when_each_page_is_full_of_removed_ones() {
+    let mut model = Model::new(256);
+    let mut room = 0.0_f64;
+    for n in 0..24 * 128 {
+        let key = format!("{n:01000}");
+        // As many as a buffer would hold if each had an eighth more than the one before.
+        if n % 128 == 127 {
+            room = room.max(128.0) * 1.124;
+            for _ in 128..room as usize {
+                model.insert(&key, 0);
+                model.remove(n);
+            }
+        }
+        model.insert(&key, 0);
+    }
+    model.check("", "");
+}

@@ -48,19 +48,29 @@ fn an_idle_member_with_a_circuit_sends_four_pings_a_minute() {
     assert_eq!(run(&mut connected(Kind::Circuit), 60_000, &[RELAY, MEMBER]).len(), 4);
 }
 
-#[test]
-fn pings_a_relay_only_when_its_ping_is_overdue() {
+/// Returns when an idle node pings a relay that pings it every 14 seconds, up to `last` times.
+fn pings_beside_those_of_the_relay(last: u64) -> Vec<u64> {
     let mut liveness = connected(Kind::Circuit);
-    for ms in [14_000, 28_000, 42_000] {
-        assert_eq!(run(&mut liveness, ms, &[]), []);
+    liveness.remove(id(MEMBER), Timestamp(0));
+    let mut pings = Vec::new();
+    for ms in (1..=last).map(|n| 14_000 * n) {
+        pings.extend(run(&mut liveness, ms, &[RELAY]));
         liveness.on_ping_received(id(RELAY), Timestamp(ms));
     }
-    assert_eq!(run(&mut liveness, 57_000, &[]), [(57_000, RELAY, Ping)]);
+    pings.extend(run(&mut liveness, 14_000 * last + 15_000, &[RELAY]));
+    pings.into_iter().map(|(ms, ..)| ms).collect()
+}
+
+#[test]
+fn pings_a_relay_only_when_its_ping_or_the_round_trip_is_overdue() {
+    assert_eq!(pings_beside_those_of_the_relay(3), [15_000, 57_000]);
+    assert_eq!(pings_beside_those_of_the_relay(30), [15_000, 323_000, 435_000]);
 }
 
 #[test]
 fn pings_a_relay_after_a_sleep_although_its_ping_has_waited() {
     let mut liveness = connected(Kind::Circuit);
+    run(&mut liveness, 15_000, &[RELAY]);
     liveness.on_ping_received(id(RELAY), Timestamp(60_000));
     assert!(tick(&mut liveness, 60_000).contains(&(60_000, RELAY, Ping)));
 }
