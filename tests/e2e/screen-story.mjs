@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000;
 const FIRST_SCREEN = { cards: ['a', 'b'], comments: [1, 0], tokens: ['token'] };
 
 /** Runs in the page. Opens the store, and returns the first result of each view. */
-async function show({ laterMs = 0, inserts, keepsScreen }) {
+async function show({ relays = [], laterMs = 0, inserts, keepsScreen }) {
   const { now } = Date;
   Date.now = () => now() + laterMs;
   let isStarted = false;
@@ -30,7 +30,7 @@ async function show({ laterMs = 0, inserts, keepsScreen }) {
       return put.call(this, value, key);
     };
   });
-  const store = await GossipStore.open('screen', { relays: [] });
+  const store = await GossipStore.open('screen', { relays });
   window.store = store;
   const [cards, comments] = [store.collection('cards'), store.collection('comments')];
   const inserted = inserts && cards.insert({ id: inserts });
@@ -55,8 +55,8 @@ async function visit({ load, run }, options = {}) {
 }
 
 /** Fills the store, and returns to it until that shows the screen. */
-async function withScreen(driver) {
-  await visit(driver);
+async function withScreen(driver, options) {
+  await visit(driver, options);
   await driver.run(async (ttl) => {
     await store.collection('cards').insertMany([{ id: 'a' }, { id: 'b' }]);
     await store.collection('comments').insert({ card: 'a' });
@@ -64,7 +64,7 @@ async function withScreen(driver) {
   }, HOUR_MS);
   for (let count = 0; count < VISITS_MAX; count += 1) {
     await driver.run(() => window.screenStored);
-    const { isEarly, shown } = await visit(driver);
+    const { isEarly, shown } = await visit(driver, options);
     assert.deepEqual(shown, FIRST_SCREEN);
     if (isEarly) return driver.run(() => window.screenStored);
   }
@@ -116,6 +116,39 @@ export const STORIES = {
       return (await indexedDB.databases()).filter(({ name }) => name.startsWith('gossipstore/'));
     }, relay);
     assert.deepEqual(left, []);
+  },
+
+  async 'reports its end if it is closed before the engine has started'(driver, relay) {
+    const relays = [relay];
+    await withScreen(driver, { relays });
+    await driver.load();
+    const network = await driver.run(async (relays) => {
+      const store = await GossipStore.open('screen', { relays });
+      await store.close();
+      return store.status.network;
+    }, relays);
+    assert.equal(network, 'offline');
+  },
+
+  async 'applies the options of a second `open` before that resolves'(driver, relay) {
+    await withScreen(driver);
+    await driver.load();
+    const count = await driver.run(async (relay) => {
+      await GossipStore.open('screen', { relays: [] });
+      return (await GossipStore.open('screen', { relays: [relay] })).status.relays.length;
+    }, relay);
+    assert.equal(count, 1);
+  },
+
+  async 'reports a damaged database, which Chromium tells only its first opening'(driver) {
+    await driver.load();
+    const lost = await driver.run(async () => {
+      const losses = ['total'];
+      Object.defineProperty(IDBVersionChangeEvent.prototype, 'dataLoss', { get: () => losses.pop() ?? 'none' });
+      window.addEventListener('error', (event) => event.preventDefault());
+      return (await GossipStore.open('screen', { relays: [] })).status.storage.lost;
+    });
+    assert.match(lost, /damaged/);
   },
 
   async 'rejects `open` if the engine is missing'(driver) {

@@ -109,6 +109,12 @@ export class OpenedDatabase {
   }
 }
 
+/**
+ * The messages for `OpenedDatabase.damage`, by the names of the databases. Chromium gives each once,
+ * also to an opening that only looks for the database.
+ */
+const damages = new Map<string, string>();
+
 /** The empty frame whose `indexedDB` is used, after that of the page has failed. */
 let frame: HTMLIFrameElement | undefined;
 
@@ -184,11 +190,10 @@ async function open(factory: IDBFactory, name: string, creates?: string): Promis
   let isMissing = false;
   let isAbandoned = false;
   let isCancelled = false;
-  let damage: string | undefined;
   request.onupgradeneeded = (event: IDBVersionChangeEvent & { dataLoss?: string; dataLossMessage?: string }) => {
+    if ((event.dataLoss ?? 'none') !== 'none') damages.set(name, event.dataLossMessage ?? '');
     isMissing = creates === undefined || isAbandoned;
     if (creates === undefined || isMissing) return request.transaction?.abort();
-    if ((event.dataLoss ?? 'none') !== 'none') damage = event.dataLossMessage ?? '';
     request.result.createObjectStore(creates);
     request.result.createObjectStore(IDENTITY_PREFIX + Math.random().toString(36).slice(2));
   };
@@ -202,6 +207,8 @@ async function open(factory: IDBFactory, name: string, creates?: string): Promis
   try {
     const database = await unlessSilent(opened);
     if (isCancelled) throw departureError();
+    const damage = damages.get(name);
+    damages.delete(name);
     return new OpenedDatabase(database, damage);
   } catch (error) {
     if (isMissing) return undefined;

@@ -94,12 +94,12 @@ export class Leader {
     this.publishPresence();
     tab.events.onOpened(this.host.opened());
     this.#announce();
-    tab.outbox.route((call) => this.#execute(call));
     setTimeout(() => {
       if (!this.#hasEnded) tab.outbox.hasOtherTabs = server.followerCount > 0;
     }, FOLLOWER_JOIN_TIMEOUT_MS);
-    // Followers may have sent newer options while the store was being opened.
+    // Newer options may have come while the store was being opened. Calls then wait for those.
     this.applySettings();
+    if (!server.isClosing) tab.outbox.route((call) => this.#execute(call));
   }
 
   /** Handles a message to all tabs. */

@@ -347,7 +347,7 @@ export class SharedHost implements StoreHost {
     role?.end();
     const status = tab?.state?.status;
     // A leader that has closed the store has already reported its final status.
-    if (status && (role instanceof Follower || failure !== CLOSED)) {
+    if (status && (role instanceof Follower || !role?.isReady || failure !== CLOSED)) {
       this.#emit({
         event: 'status',
         status: { ...offlineStatus(status, failure.message), outdated: failure === OUTDATED },
