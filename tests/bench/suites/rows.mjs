@@ -67,7 +67,7 @@ export async function measure(harness) {
     lower('a million rows: one edit until it is shown', 'ms', million.edit, processorLimit(3)),
     lower('a million rows: open to first rows, a known query', 'ms', million.known),
     lower('a million rows: open to first rows, a new query', 'ms', million.firstRows),
-    lower('a million rows: memory of wasm', 'MB', million.wasm, { limit: 350 }),
+    lower('a million rows: memory of wasm', 'MB', million.wasm, { limit: 170 }),
   ];
 }
 
