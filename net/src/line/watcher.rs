@@ -10,7 +10,7 @@ use std::{
 use gossipstore_core::mailbox::{Hints, WATCHES_MAX, Watch};
 
 use super::Line;
-use crate::runtime::{pace::Pace, signal::Signal};
+use crate::runtime::signal::Signal;
 
 /// The place of one mailbox in that request. Dropping it frees that.
 pub(crate) struct Watcher {
@@ -33,8 +33,6 @@ pub(super) struct Watchers {
     /// Oldest first.
     entries: Vec<Entry>,
     next_number: u64,
-    /// Whether the request waits at a WebSocket, whose pings would tell if it were lost.
-    is_pushed: bool,
     /// Notified when the request under way lacks a mailbox, or may hang.
     pub(super) outdated: Signal,
 }
@@ -49,20 +47,9 @@ struct Entry {
 }
 
 impl Line {
-    /// Returns how often the watched mailboxes are polled beside their hints.
-    pub(crate) fn pace(&self) -> Pace {
-        match &self.lock().watchers {
-            Watchers { is_pushed: true, .. } => Pace::SLOWEST,
-            Watchers { entries, .. } => Pace::of(entries.len()),
-        }
-    }
-
-    /// Sets whether the request for hints waits at a WebSocket, and has not failed there.
-    pub(crate) fn set_pushed(&self, is_pushed: bool) {
-        let watchers = &mut self.lock().watchers;
-        if std::mem::replace(&mut watchers.is_pushed, is_pushed) != is_pushed {
-            watchers.entries.iter().for_each(|entry| entry.waker.wake_by_ref());
-        }
+    /// Returns the number of watched mailboxes.
+    pub(crate) fn watchers(&self) -> usize {
+        self.lock().watchers.entries.len()
     }
 
     /// Returns the mailboxes for the next request, and a future that resolves when they are

@@ -43,7 +43,6 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
     let mut known_at = store.now();
     let mut pause = DEBOUNCE;
     loop {
-        line.set_pushed(socket.is_some() && !has_failed);
         store.sleep(pause).await;
         let reservation = match socket {
             Some(_) => None,

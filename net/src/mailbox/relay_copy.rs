@@ -32,6 +32,7 @@ use super::{
 use crate::{
     line::{Hint, Watcher},
     relay_view::{Contents, Mailbox as _, MailboxReport},
+    runtime::pace::Pace,
     status::{Reach, RelayState, RelayStatus},
     storage::Pending,
 };
@@ -410,7 +411,6 @@ impl RelayCopy {
             // It never ends.
             let _ = self.work.hints.get_or_insert_with(run).poll_unpin(cx);
         }
-        self.schedule.pace = route.line.pace();
     }
 
     /// Waits for hints under the tag of the last list.
@@ -421,6 +421,7 @@ impl RelayCopy {
             self.work.hints = None;
             self.work.watcher = Some(Watcher::new(Arc::clone(line), Watch { tag, state }));
         }
+        self.schedule.pace = Pace::of(line.watchers());
     }
 
     /// Returns whether the relay has just named its key. Invitations need that key, and must not

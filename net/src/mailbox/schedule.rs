@@ -18,7 +18,7 @@ const UPLOAD_DELAY_MAX: Duration = Duration::from_secs(5);
 const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 
 /// How often to ask for the list without a reason. Links and hints bring changes at once, so this
-/// only backs them up, and is stretched while hints are pushed. A relay keeps an idle connection open for 75 seconds.
+/// only backs them up. A relay keeps an idle connection open for 75 seconds.
 const READ_INTERVAL: Duration = Duration::from_secs(65);
 
 /// The shortest time from one read to the next that a hint causes.

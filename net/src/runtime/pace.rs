@@ -20,8 +20,6 @@ impl Default for Pace {
 }
 
 impl Pace {
-    pub(crate) const SLOWEST: Self = Self(FACTOR_MAX as u32);
-
     pub(crate) fn of(stores: usize) -> Self {
         Self(stores.div_ceil(STORES_AT_FULL_RATE).clamp(1, FACTOR_MAX) as u32)
     }
