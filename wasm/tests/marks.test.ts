@@ -67,9 +67,9 @@ it.each([
 /** Ben has undone an update that Ada has seen. They have not met since. */
 async function afterUndo(id: string) {
   const ada = await member();
-  const ben = await addMember(ada);
+  const ben = await addMember(ada, { connected: false });
   const rows = ada.collection('rows');
-  await rows.insert({ id });
+  await rows.insertMany([{ id }], { undoable: false });
   await meet(ada, ben);
   await ben.collection('rows').update(id, { note: 'b' });
   await meet(ada, ben);

@@ -39,7 +39,7 @@ export async function addMember<S extends Schema>(
 ): Promise<GossipStore<S>> {
   const { role, name, connected = true, ...unknown } = options;
   for (const option in unknown) throw new TypeError(`addMember: there is no option \`${option}\``);
-  const host = hostOf(store);
+  const host = await hostOf(store);
   const invitation = await store.link({ role: role === 'admin' ? 'writer' : role, uses: 1, withoutRelays: true });
   const member = await GossipStore.join(invitation, {
     schema: store.internals.schema as S,
@@ -48,7 +48,7 @@ export async function addMember<S extends Schema>(
     storage: 'memory',
     relays: [],
   });
-  host.exchangeLogs(hostOf(member));
+  host.exchangeLogs(await hostOf(member));
   if (role === 'admin') await store.members.setRole(member.me, role);
   const separate = await connect(store, member);
   await member.synced();
@@ -95,13 +95,12 @@ export async function connect(one: GossipStore<AnySchema>, other: GossipStore<An
   if (one.internals.shared === other.internals.shared) {
     throw new Error('connect: both are the same replica; join the store a second time under another name');
   }
-  // A store may show its stored screen, while its engine still starts.
-  const starting = [one, other].filter(({ internals: { shared, host } }) => !shared.local && !host.endedBy);
-  if (starting.length > 0) await Promise.all(starting.map(({ internals }) => internals.host.call({ call: 'status' })));
-  return linkDirectly(hostOf(one), hostOf(other));
+  return linkDirectly(await hostOf(one), await hostOf(other));
 }
 
-function hostOf({ name, internals: { host, shared } }: GossipStore<AnySchema>): LocalHost {
+async function hostOf({ name, internals: { host, shared } }: GossipStore<AnySchema>): Promise<LocalHost> {
+  // A store may show its stored screen, while its engine still starts.
+  if (!shared.local && !host.endedBy) await host.call({ call: 'status' });
   if (shared.local && !host.endedBy) return shared.local;
   const problem = host.endedBy ? 'is closed' : 'is led by another tab';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);

@@ -49,7 +49,8 @@ impl<'a> HeadReader<'a> {
             next += 1;
             rest = name.take_value(after, values)?;
         }
-        for _ in next..count {
+        let remaining = count - next;
+        for _ in 0..remaining {
             let mut at = next;
             let name = loop {
                 match self.names.get(at) {

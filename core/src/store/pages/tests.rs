@@ -31,7 +31,7 @@ fn dot(n: u64) -> CompactDot {
 }
 
 fn removes_of(n: u64) -> Removes {
-    Removals::default().insert(dot(n), (n % 5 == 0).then(|| dot(n + 1)))
+    Removals::default().insert(dot(n), n.is_multiple_of(5).then(|| dot(n + 1)))
 }
 
 fn row_of(entry: PagedEntry<'_>) -> Row {
