@@ -44,7 +44,8 @@ pub(super) fn encode<'a>(next: Option<&str>, entries: impl Iterator<Item = Entry
     out
 }
 
-/// Returns the first key of the next page, and the entries: by key, and the winner of each key first.
+/// Returns the first key of the next page, and the entries: by key, and the winner of each key
+/// first.
 pub(super) fn decode(payload: &[u8]) -> Result<(Option<Key>, Vec<Entry>), WireError> {
     let (mut reader, mut entries) = (Reader::new(payload), Vec::new());
     let next = reader.length("key", KEY_BYTES_MAX)?;

@@ -14,8 +14,9 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Moment(pub u64);
 
-/// Records when plain keys get their values. It records nothing before the first call of [`Self::now`],
-/// so that loading a store costs nothing, nor does a store whose keys nobody iterates over.
+/// Records when plain keys get their values. It records nothing before the first call of
+/// [`Self::now`], so that loading a store costs nothing, nor does a store whose keys nobody
+/// iterates over.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyAges {
     now: Moment,

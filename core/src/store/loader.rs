@@ -75,7 +75,8 @@ impl Loader {
             // Readers never see the end of a count.
             (None, _) if entry.expires == Some(END_EXPIRY) => {}
             (None, _) => store.totals.add(&entry.key, &entry.value),
-            // `finish` adds the size of keys with several entries, because it depends on the winner.
+            // `finish` adds the size of keys with several entries, because it depends on the
+            // winner.
             (Some(only), None) => {
                 if !store.is_end(&only) {
                     store.totals.subtract(&entry.key, &only.value);
@@ -88,8 +89,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Counts so many bytes of the caller towards the limit of the values, until the store is loaded.
-    /// A wasm memory never shrinks, so its peak matters.
+    /// Counts so many bytes of the caller towards the limit of the values, until the store is
+    /// loaded. A wasm memory never shrinks, so its peak matters.
     pub fn reserve(&mut self, bytes: u64) {
         self.store.value_cache.reserve(bytes);
     }

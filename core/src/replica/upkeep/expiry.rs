@@ -76,7 +76,8 @@ impl Replica {
             .is_some_and(|at| at <= self.upkeep.expiry.later(now))
     }
 
-    /// Returns by how many milliseconds the time for hiding is ahead of the own clock at an opening.
+    /// Returns by how many milliseconds the time for hiding is ahead of the own clock at an
+    /// opening.
     pub fn expiry_ahead_ms(&self) -> u64 {
         self.upkeep.expiry.relay_ahead_ms.max(0).unsigned_abs()
     }

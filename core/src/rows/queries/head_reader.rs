@@ -43,7 +43,8 @@ impl<'a> HeadReader<'a> {
         if self.names.len() > count.saturating_add(SPARE_NAMES_MAX) {
             self.names.clear();
         }
-        // Most heads have the names of the one before. This loop has no search, and so few branches.
+        // Most heads have the names of the one before. This loop has no search, and so few
+        // branches.
         for name in &self.names[..count.min(self.names.len())] {
             let Some(after) = name.strip_from(rest) else { break };
             next += 1;

@@ -42,8 +42,8 @@ impl Positions {
         self.items.len()
     }
 
-    /// Returns whether enough positions are better than any that begins with these sort keys. No sort
-    /// key begins with another one, so they decide unless they are equal.
+    /// Returns whether enough positions are better than any that begins with these sort keys. No
+    /// sort key begins with another one, so they decide unless they are equal.
     pub(super) fn excludes(&self, sort_keys: &[u8]) -> bool {
         self.worst.is_some_and(|worst| {
             let order = compare_bytes(sort_keys, &worst.position(&self.bytes)[..worst.id_at as usize]);

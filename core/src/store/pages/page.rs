@@ -25,7 +25,8 @@ pub(super) struct Page {
     keys: String,
     /// By the index of the entry. It ends early, because the first write of a key removes nothing.
     removes: Vec<Removes>,
-    /// No key of this page is less, and none of an earlier page is greater. The first page has none.
+    /// No key of this page is less, and none of an earlier page is greater. The first page has
+    /// none.
     pub(super) bound: Key,
     pub(super) previous: PageNumber,
     pub(super) next: PageNumber,

@@ -110,8 +110,8 @@ export class OpenedDatabase {
 }
 
 /**
- * The messages for `OpenedDatabase.damage`, by the names of the databases. Chromium gives each once,
- * also to an opening that only looks for the database.
+ * The messages for `OpenedDatabase.damage`, by the names of the databases. Chromium gives each
+ * once, also to an opening that only looks for the database.
  */
 const damages = new Map<string, string>();
 

@@ -25,7 +25,9 @@ const PATCH_KEY = '0,7';
 export interface ScreenRecord {
   readonly digest: string;
   readonly opened: Calls['open']['reply'];
-  /** The offset of the pages in the patch, and the times between which none of their keys expires. */
+  /**
+   * The offset of the pages in the patch, and the times between which none of their keys expires.
+   */
   readonly preview: readonly [offset: number, from: number, until: number];
 }
 

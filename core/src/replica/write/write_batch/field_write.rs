@@ -295,7 +295,8 @@ impl FieldWriter<'_> {
         }
         let puts_before = changes.puts().len();
         let rest = self.field.rest(kind).unwrap_or_default();
-        // A form writes the same entries whether or not an equal item of another member has arrived.
+        // A form writes the same entries whether or not an equal item of another member has
+        // arrived.
         let may_skip = base.is_none();
         let mut traces = 0;
         for &(name, value) in &items {
