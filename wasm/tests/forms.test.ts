@@ -380,6 +380,17 @@ describe.each([
     await expectValues('range', ...(cleared === null ? [null] : []), range);
   });
 
+  it('merges with the item of another form if the field was removed before the save', async () => {
+    const { mine, theirs, open, change, expectValues } = await begin();
+    const [form, theirForm] = [await open(), theirs.form((await theirs.get('r')) as never)];
+    await change({ range: undefined });
+    await theirForm.save({ range: { ...VALUES.range, end: 20 } });
+    const saved = form.save({ range: { ...VALUES.range, start: 5 } });
+    if (hasView) expect(mine.view().current[0]?.range).toEqual({ ...VALUES.range, start: 5 });
+    await saved;
+    await expectValues('range', { ...VALUES.range, start: 5, end: 20 });
+  });
+
   it('resolves the conflict that the form has opened with', async () => {
     const { mine, theirs, open, change, sync, expectValues } = await begin();
     await theirs.update('r', { tags: new Set(['z']) });

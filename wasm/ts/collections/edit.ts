@@ -59,6 +59,11 @@ export function startOfForm({ name, kind, origin }: Edit): Fields | undefined {
   return kind === 'assign' ? origin?.items?.get(name)?.start : undefined;
 }
 
+/** As `startOfForm`, also if the object was removed since the form opened: its rest returns. */
+export function objectOfForm(edit: Edit): unknown {
+  return edit.kind === 'assign' ? (startOfForm(edit) ?? baseOfForm(edit)) : undefined;
+}
+
 /** Encodes a value or an operator. Throws if it cannot be stored. */
 export function toEdit(name: string, change: unknown): Edit {
   const { kind, argument } = isOperator(change) ? change : ({ kind: 'set', argument: change } as const);

@@ -68,8 +68,9 @@ export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[
     if (!areEqual(converted, opened)) return [edit];
     if (converted !== undefined) present = converted;
   }
-  // Beside a stored value of another type, the engine goes by the form's base.
-  return own(fields, name) !== undefined || takesItems(present, edits[0] as Edit) ? edits : [edit];
+  // After a removal, and beside a stored value of another type, the engine goes by the form's base.
+  const isByBase = present === undefined || own(fields, name) !== undefined;
+  return isByBase || takesItems(present, edits[0] as Edit) ? edits : [edit];
 }
 
 function isItem(property: unknown): boolean {

@@ -5,7 +5,7 @@ import { asFile, filesIn } from '../data/values/attachments.js';
 import type { RowFormat } from '../definitions/row-format.js';
 import { FieldOperator } from '../rows/operators.js';
 import { type Fields, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
-import { applyEdit, baseOfForm, type Edit, startOfForm, takesItems, toEdit } from './edit.js';
+import { applyEdit, baseOfForm, type Edit, objectOfForm, takesItems, toEdit } from './edit.js';
 import { toItemEdits } from './item-edits.js';
 
 /** Returns the row as it is shown, and after the edits: before and after the validator. */
@@ -15,7 +15,7 @@ export function checkEdits(method: string, format: RowFormat, cell: RowCell | un
   for (const edit of edits) {
     const present = results.get(edit.name);
     const base = takesItems(present, edit) ? undefined : baseOfForm(edit);
-    results.set(edit.name, applyEdit(present === undefined ? startOfForm(edit) : (base ?? present), edit));
+    results.set(edit.name, applyEdit(present === undefined ? objectOfForm(edit) : (base ?? present), edit));
   }
   const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
   const input = format.definition.withDefaults(Object.fromEntries(present));

@@ -10,7 +10,7 @@ import type { RowFormat } from '../definitions/row-format.js';
 import { isRecord } from '../definitions/upgrade.js';
 import type { EncodedChange } from '../gossipstore.js';
 import { type Fields, own, type Result, type RowCell, versionOf } from '../rows/row-cell.js';
-import { applyEdit, baseOfForm, type Edit, startOfForm } from './edit.js';
+import { applyEdit, baseOfForm, type Edit, objectOfForm, startOfForm } from './edit.js';
 import { resolveEdits } from './resolve-edits.js';
 
 export type UpdateMethod = 'update' | 'upsert';
@@ -86,8 +86,8 @@ export function planChanges(format: RowFormat, edits: readonly Edit[], known: Kn
     const start = startOf(format, edit, field, seen ?? shown);
     // A form's `add` and `remove` of one set follow each other.
     const earlier = results.at(-1);
-    const result =
-      shown && resultOf(edit, earlier?.field === field ? earlier.value : own(shown.values, field), start?.value);
+    const stored = earlier?.field === field ? earlier.value : shown && own(shown.values, field);
+    const result = shown && resultOf(edit, stored, start ? start.value : objectOfForm(edit));
     const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
     const isSame = result?.isSame && !resolvesConflict;
     if (result && !isSame) {
