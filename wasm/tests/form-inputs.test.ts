@@ -387,6 +387,27 @@ describe('an item of an array keeps what has no input', () => {
   });
 });
 
+it.each([7, 2.5])('an untouched 0 is the same whether or not %d has arrived before the save', async (arrived) => {
+  const results = [];
+  for (const hasArrived of [false, true]) {
+    const [ada, ben] = [await member(), await member()];
+    const [mine, theirs] = [ada.collection('rows'), ben.collection('rows')];
+    await mine.insert({ id: 'r' });
+    await meet(ada, ben);
+    const form = mine.form((await mine.get('r')) as never);
+    const theirForm = theirs.form((await theirs.get('r')) as never);
+    await theirForm.save({ cents: arrived });
+    if (hasArrived) await meet(ada, ben);
+    await form.save({ cents: 0 });
+    await meet(ada, ben);
+    expect((await mine.get('r'))?.cents).toBe(arrived);
+    await theirForm.save({ cents: undefined });
+    await meet(ada, ben);
+    results.push((await mine.get('r'))?.cents);
+  }
+  expect(results[1]).toBe(results[0]);
+});
+
 it('an untouched 0 does not bring back the old field of a value that was removed', async () => {
   const store = await member();
   const upgrade = { cents: { euros: (euros: number) => euros * 100 } };

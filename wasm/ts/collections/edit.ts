@@ -44,7 +44,7 @@ export interface Items {
   readonly base?: Fields | Set<unknown>;
 }
 
-/** Returns the object or set that a form has edited, if this edit changes its items. */
+/** Returns the object or set whose items a form changes. The 0 of a form has an empty one. */
 export function baseOfForm({ name, kind, origin }: Edit): Items['base'] {
   return kind === 'set' ? undefined : origin?.items?.get(name)?.base;
 }

@@ -25,7 +25,7 @@ export function itemsOf(
 ): Items | undefined {
   const isGuessed = !bases.some(({ isExact }) => isExact);
   // It was typed, or is `Number('')`. As an increment, it gives way to the values of others.
-  if (value === 0) return isMissing && isGuessed ? { operators: [increment(0)] } : undefined;
+  if (value === 0) return isMissing && isGuessed ? { operators: [increment(0)], base: {} } : undefined;
   const values = bases.map((base, at) => (at === 0 && isMissing ? (base.value ?? emptyLike(value)) : base.value));
   if (isPlainObject(value) && values.every(isPlainObject)) {
     const changed = new Set(bases.flatMap((base) => changedProperties(base, value)));
@@ -57,8 +57,9 @@ export function toItemEdits(format: RowFormat, cell: RowCell, edit: Edit): Edit[
   if (!origin || !items) return [edit];
   const edits = items.operators.map((operator) => ({ ...toEdit(name, operator), origin }));
   const kind = edits[0]?.kind;
-  if (kind === 'increment') return own(format.looseRowOf(cell), name) === undefined ? edits : [];
   const { definition } = format;
+  if (kind === 'increment')
+    return definition.upgrades.has(name) && own(format.looseRowOf(cell), name) !== undefined ? [] : edits;
   const fields: Fields = definition.renamed(cell.values);
   const start = kind === 'assign' ? items.start : new Set();
   let present = own({ [name]: start, ...definition.withDefaults(fields) }, name);

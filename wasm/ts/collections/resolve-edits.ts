@@ -14,6 +14,8 @@ export function checkEdits(method: string, format: RowFormat, cell: RowCell | un
   const results = new Map(edits.map(({ name }) => [name, own(shown, name)]));
   for (const edit of edits) {
     const present = results.get(edit.name);
+    // A form's 0 is written below any value that has arrived, and changes none.
+    if (edit.kind === 'increment' && baseOfForm(edit) && present !== undefined) continue;
     const base = takesItems(present, edit) ? undefined : baseOfForm(edit);
     results.set(edit.name, applyEdit(present === undefined ? objectOfForm(edit) : (base ?? present), edit));
   }

@@ -19,7 +19,7 @@ pub struct FieldChange {
     /// properties of an object stay beside its concurrent removal.
     ///
     /// A set already has the change. A property that is `undefined` gets a *fill*, which gives way
-    /// to any other value.
+    /// to any other value. With a base, an increment by 0 is written below any value.
     pub base: Option<Value>,
     /// The entries that the change replaces, beside this replica's own.
     pub seen: Seen,

@@ -202,14 +202,16 @@ impl FieldWriter<'_> {
         let default = self.change.default.as_deref().unwrap_or(&[0]);
         let values = self.field.values();
         let is_missing = values.as_ref().is_ok_and(Vec::is_empty);
-        if let Ok(values) = &values {
+        // The 0 of a form is written whether or not a value of another member has arrived.
+        let is_fill = amount == 0 && self.change.base.is_some();
+        if !is_fill && let Ok(values) = &values {
             let field = self.change.field.clone();
             let shown = integer_of(values.first().map_or(default, |(value, _)| value));
             if !counter::can_add(shown.ok_or(CommandError::NotAnInteger { field })?, amount) {
                 return Err(self.overflow());
             }
         }
-        if amount == 0 && !is_missing {
+        if amount == 0 && !is_missing && !is_fill {
             return Ok(());
         }
         let ended = match is_missing {
