@@ -111,6 +111,7 @@ it.for(seeds(SEEDS))(
   async (seed) => {
     const dice = new Dice(seed);
     const stores: Store[] = [await member({ schema }), await member({ schema })];
+    let hasSetSameVotes = false;
     let backup = await (stores[0] as Store).export();
     for (let step = 0; step < STEPS; step += 1) {
       const store = dice.pick(stores);
@@ -126,23 +127,26 @@ it.for(seeds(SEEDS))(
       ]);
       const other = stores.find((other) => other !== store) as Store;
       const [changedSince, before] = [await other.mark(), await other.collection('issues').find()];
-      let isRestored = false;
+      let mayReadTheSame = false;
+      // Setting `votes` is a write even if it has that value, and so is the undo of that.
+      const reverse = (call: 'undo' | 'redo') => store[call]().then(() => (mayReadTheSame = hasSetSameVotes));
+      hasSetSameVotes ||= change.votes === 7 && before.some((row) => row.id === id && row.votes === 7);
       await skipTime();
       await dice.pick<() => Promise<unknown>>([
         () => rows.upsert(id, change as never),
         () => rows.upsert(id, change as never),
         () => rows.insert({ id, title: label }, { ifMissing: true }),
-        () => store.undo(),
-        () => store.redo(),
+        () => reverse('undo'),
+        () => reverse('redo'),
         () => (dice.chance(0.4) ? rows.delete(id) : store.export().then((file) => (backup = file))),
-        async () => dice.chance(0.3) && store.restore(backup).then(() => (isRestored = true)),
+        async () => dice.chance(0.3) && store.restore(backup).then(() => (mayReadTheSame = true)),
       ])();
       await meet(...(stores as [Store, Store]));
       const selected = idsOf(await other.collection('issues').find({ changedSince }));
       const after = await other.collection('issues').find();
       const differs = (row: Issue) => !before.some((earlier) => stateOf(earlier) === stateOf(row));
       // A restore may also write a row anew that reads the same.
-      const expected = after.filter((row) => differs(row) || (isRestored && selected.includes(row.id)));
+      const expected = after.filter((row) => differs(row) || (mayReadTheSame && selected.includes(row.id)));
       expect({ step, selected }).toEqual({ step, selected: idsOf(expected) });
       for (const id of ['a', 'b']) {
         const { title, votes, labels } = (await rows.get(id)) ?? {};
