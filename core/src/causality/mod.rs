@@ -16,6 +16,7 @@
 mod context;
 mod count_end;
 pub mod counter;
+mod counts;
 mod entry;
 mod equivocation;
 mod event;

@@ -1,30 +1,28 @@
 //! The version vector: per author, the highest event applied, without gaps.
 
-use crate::{
-    id::{AuthorId, Digest, Dot},
-    ordered::{self, OrderedMap},
-};
+use core::fmt;
+
+use super::counts::{Counts, Iter};
+use crate::id::{AuthorId, Digest, Dot};
 
 /// Per author, how many of the author's events a state contains. It never has gaps: a state with an
 /// author's `n`th event has all earlier ones. It takes 11 to 19 bytes per author on the wire.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+///
+/// A copy shares its memory with the original, except where they come to differ.
+#[derive(Clone, Default)]
 pub struct VersionVector {
-    // Never contains a zero: an author without events is not in the map, so equal vectors are equal
-    // maps.
-    counts: OrderedMap<AuthorId, u64>,
+    counts: Counts,
 }
 
 impl VersionVector {
     /// Returns the vector of the empty state.
     pub const fn new() -> Self {
-        Self {
-            counts: OrderedMap::new(),
-        }
+        Self { counts: Counts::new() }
     }
 
     /// Returns the number of the highest event of `author`, or 0.
     pub fn get(&self, author: &AuthorId) -> u64 {
-        self.counts.get(author).copied().unwrap_or(0)
+        self.counts.get(author)
     }
 
     /// Whether the vector covers the event.
@@ -39,20 +37,13 @@ impl VersionVector {
 
     /// Raises the author's count to `n`. Never lowers it.
     pub fn advance(&mut self, author: AuthorId, n: u64) {
-        if n > 0 {
-            let count = self.counts.entry(author).or_insert(0);
-            *count = n.max(*count);
-        }
+        self.counts.update(author, &|count| count.max(n));
     }
 
     /// Sets the author's count, even to a lower number. Used to rebuild a peer's vector from its
     /// differences.
     pub fn set(&mut self, author: AuthorId, n: u64) {
-        if n == 0 {
-            self.counts.remove(&author);
-        } else {
-            self.counts.insert(author, n);
-        }
+        self.counts.update(author, &|_| n);
     }
 
     /// Raises several counts. Each must be higher than the author's present count.
@@ -62,14 +53,17 @@ impl VersionVector {
 
     /// Raises each count to that of `other`, if that is higher (the pointwise maximum).
     pub fn merge(&mut self, other: &Self) {
-        for (author, n) in other.iter() {
-            self.advance(author, n);
+        if other.dominates(self) {
+            return self.clone_from(other);
+        }
+        for (author, n) in other.beyond(&self.clone()) {
+            self.set(author, n);
         }
     }
 
     /// Iterates over authors and their counts, ordered by author id.
-    pub fn iter(&self) -> impl Iterator<Item = (AuthorId, u64)> + '_ {
-        self.counts.iter().map(|(author, n)| (*author, *n))
+    pub fn iter(&self) -> Iter<'_> {
+        self.counts.iter()
     }
 
     /// Returns the number of authors.
@@ -79,40 +73,21 @@ impl VersionVector {
 
     /// Whether the vector covers no event.
     pub fn is_empty(&self) -> bool {
-        self.counts.is_empty()
+        self.len() == 0
     }
 
     /// Iterates over the authors whose counts are higher here than in `other`, with the counts
-    /// here. Makes one pass over both vectors.
+    /// here. It visits only the parts that the vectors do not share.
     pub fn beyond<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (AuthorId, u64)> + 'a {
-        let mut theirs = other.iter().peekable();
-        self.iter().filter(move |(author, n)| {
-            while theirs.next_if(|(other, _)| other < author).is_some() {}
-            theirs.peek().is_none_or(|(other, count)| other != author || count < n)
-        })
+        let differences = self.counts.differences(&other.counts, true);
+        differences.filter_map(|(author, n, theirs)| (n > theirs).then_some((author, n)))
     }
 
     /// Iterates over the authors whose counts differ, ordered by author id, with the counts here: 0
     /// for authors that only `other` has.
     pub fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (AuthorId, u64)> + 'a {
-        let (mut ours, mut theirs) = (self.iter().peekable(), other.iter().peekable());
-        core::iter::from_fn(move || {
-            loop {
-                match (ours.peek(), theirs.peek()) {
-                    (Some((author, n)), Some((other, count))) if author == other => {
-                        let differ = n != count;
-                        theirs.next();
-                        let next = ours.next();
-                        if differ {
-                            return next;
-                        }
-                    }
-                    (Some((author, _)), Some((other, _))) if author < other => return ours.next(),
-                    (_, Some(_)) => return theirs.next().map(|(author, _)| (author, 0)),
-                    (_, None) => return ours.next(),
-                }
-            }
-        })
+        let differences = self.counts.differences(&other.counts, false);
+        differences.map(|(author, n, _)| (author, n))
     }
 
     /// Returns the number of events that the vector covers.
@@ -122,8 +97,8 @@ impl VersionVector {
 
     /// Returns the number of events that this vector covers and `other` does not.
     pub fn events_beyond(&self, other: &Self) -> u64 {
-        let beyond = self.beyond(other);
-        beyond.fold(0, |sum, (author, n)| sum.saturating_add(n - other.get(&author)))
+        let differences = self.counts.differences(&other.counts, true);
+        differences.fold(0, |sum, (_, n, theirs)| sum.saturating_add(n.saturating_sub(theirs)))
     }
 
     /// Returns the digest of the vector: the first half of BLAKE3 over authors and counts in order.
@@ -148,20 +123,36 @@ impl VersionVector {
     }
 }
 
+impl PartialEq for VersionVector {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.differing(other).next().is_none()
+    }
+}
+
+impl Eq for VersionVector {}
+
+impl fmt::Debug for VersionVector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self).finish()
+    }
+}
+
 impl FromIterator<(AuthorId, u64)> for VersionVector {
     fn from_iter<I: IntoIterator<Item = (AuthorId, u64)>>(pairs: I) -> Self {
-        Self {
-            counts: pairs.into_iter().filter(|(_, n)| *n > 0).collect(),
+        let mut vector = Self::new();
+        for (author, n) in pairs.into_iter().filter(|(_, n)| *n > 0) {
+            vector.set(author, n);
         }
+        vector
     }
 }
 
 impl<'a> IntoIterator for &'a VersionVector {
-    type Item = (&'a AuthorId, &'a u64);
-    type IntoIter = ordered::Iter<'a, AuthorId, u64>;
+    type Item = (AuthorId, u64);
+    type IntoIter = Iter<'a>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.counts.iter()
+        self.iter()
     }
 }
 
