@@ -61,6 +61,12 @@ export const SYSTEM_TOOLS = {
     isInstalled: () => allRun('haproxy -v'),
     remedy: 'put the program `haproxy` on PATH, version 2.4 or later',
   },
+  pgbouncer: {
+    packages: ['openssl'],
+    afterInstall: () => installLibrariesOf('pgbouncer').then(() => unpackProgram('pgbouncer', 'usr/sbin/pgbouncer')),
+    isInstalled: () => allRun('pgbouncer --version', 'openssl version'),
+    remedy: 'put the programs `pgbouncer` and `openssl` on PATH',
+  },
   postgres: { isInstalled: canStartPostgres, remedy: POSTGRES_REMEDY },
   s3: { isInstalled: canStartS3, remedy: S3_REMEDY },
   zig: { isInstalled: () => allRun('cargo-zigbuild -V'), remedy: 'run `pip install cargo-zigbuild ziglang`' },

@@ -99,7 +99,7 @@ const gate = {
   rust: { run: cargo(['--tests'], ['--ignored', ...skip(LARGE_SCOPE, ...LARGE_NETWORKS)]) },
   simulations: { run: inRounds(6, simulations()) },
   cluster: {
-    tools: ['postgres', 's3', 'haproxy', 'faketime'],
+    tools: ['postgres', 's3', 'haproxy', 'pgbouncer', 'faketime'],
     run: inTurn(onCluster, nodeTests(['tests/e2e/cluster'])),
     parts: ['package'],
   },

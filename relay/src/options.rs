@@ -23,6 +23,9 @@ pub struct Options {
     /// Reverse proxies from which the relay accepts the client's address, in an `X-Forwarded-For`
     /// header or in the PROXY protocol. All clients behind any other proxy count as one client.
     pub trusted_proxies: Vec<AddressRange>,
+    /// A header that those proxies set to one address, and that takes the place of
+    /// `X-Forwarded-For`.
+    pub client_address_header: Option<String>,
     /// Whether any two peers may open a circuit. If false, both must have registered or searched
     /// under a common namespace.
     pub carries_any: bool,
@@ -51,6 +54,7 @@ impl Options {
             identity,
             external: Vec::new(),
             trusted_proxies: Vec::new(),
+            client_address_header: None,
             carries_any: false,
             admission: AdmissionOptions::default(),
             limits: Limits::default(),

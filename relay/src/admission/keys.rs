@@ -12,7 +12,10 @@ use tokio::{
     sync::{Notify, watch},
     task::JoinSet,
 };
-use ureq::{Agent, tls::TlsConfig};
+use ureq::{
+    Agent,
+    tls::{Certificate, TlsConfig},
+};
 
 use super::options::TokenKeys;
 
@@ -129,9 +132,11 @@ async fn fetch(url: String) -> io::Result<(Vec<Key>, blake3::Hash)> {
 fn download(url: &str) -> io::Result<Vec<u8>> {
     let uri: Uri = url.parse().map_err(io::Error::other)?;
     let is_local = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
+    let roots = crate::tls::https_roots();
     let config = Agent::config_builder()
         .tls_config(
             TlsConfig::builder()
+                .root_certs(roots.iter().map(|root| Certificate::from_der(root).to_owned()).into())
                 .unversioned_rustls_crypto_provider(crate::tls::provider())
                 .build(),
         )

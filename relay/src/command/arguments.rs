@@ -79,6 +79,11 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) trusted_proxy: Vec<AddressRange>,
 
+    /// The header that trusted proxies set to the client's address, in place of X-Forwarded-For:
+    /// Fly-Client-IP on Fly.io, X-Real-IP on Railway.
+    #[arg(long, value_name = "NAME", requires = "trusted_proxy")]
+    pub(crate) client_address_header: Option<hyper::header::HeaderName>,
+
     /// The UDP address of the STUN server, which lets browsers behind routers connect directly.
     /// [default: port 3478 of all networks, unless the relay serves only this machine]
     #[arg(long, value_name = "ADDRESS")]

@@ -56,6 +56,7 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         listen_ws,
         external,
         trusted_proxies: arguments.trusted_proxy.clone(),
+        client_address_header: arguments.client_address_header.as_ref().map(ToString::to_string),
         carries_any: arguments.carry_any,
         limits: Limits {
             reservations: arguments.max_reservations,

@@ -204,7 +204,7 @@ impl Http {
             // Anybody may ask, so the server's own words are only in the log.
             response::text(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "the database is unavailable; see the log",
+                "the database is unavailable, or its clock differs; see the log",
             )
         } else {
             response::text(StatusCode::OK, "ready")

@@ -18,6 +18,8 @@ const WARNED_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct ClientAddresses {
     trusted: TrustedProxies,
+    /// See [`Options::client_address_header`](crate::Options::client_address_header).
+    header: Option<String>,
     /// The addresses for which a warning has been logged.
     warned: Mutex<HashSet<IpAddr>>,
 }
@@ -32,9 +34,10 @@ pub(super) struct Remote {
 }
 
 impl ClientAddresses {
-    pub(super) fn new(trusted: TrustedProxies) -> Self {
+    pub(super) fn new(trusted: TrustedProxies, header: Option<String>) -> Self {
         Self {
             trusted,
+            header,
             warned: Mutex::default(),
         }
     }
@@ -57,11 +60,17 @@ impl ClientAddresses {
     /// client. From any other address, the header is ignored.
     pub(super) fn address<B>(&self, remote: Remote, request: &Request<B>) -> IpAddr {
         let is_direct = remote.claimed == remote.socket;
-        match forwarded_for(request.headers()) {
+        let name = self.header.as_deref().unwrap_or(FORWARDED_FOR);
+        let mut addresses = forwarded_for(request.headers(), name);
+        if self.header.is_some() {
+            // The proxy has written only the last one.
+            addresses = addresses.and_then(|all| all.rsplit(',').next().map(String::from));
+        }
+        match addresses {
             Some(forwarded_for) if self.trusts(remote.claimed) => {
                 return self.trusted.client(remote.claimed, &forwarded_for);
             }
-            Some(_) if is_direct => self.warn_untrusted_proxy(remote.socket, "an X-Forwarded-For header"),
+            Some(_) if is_direct => self.warn_untrusted_proxy(remote.socket, "a header with the address of a client"),
             // Health checks and requests for metrics are often the proxy's own, or come from the
             // machine of the proxy.
             None if is_direct && self.trusts(remote.socket) && is_member_request(request) => {
@@ -88,7 +97,8 @@ impl ClientAddresses {
         if self.try_mark_warned(from) {
             tracing::warn!(
                 "the trusted proxy {from} did not send its client's address: all clients behind it count as one. \
-                 Make it send X-Forwarded-For or the PROXY protocol"
+                 Make it send {} or the PROXY protocol",
+                self.header.as_deref().unwrap_or("X-Forwarded-For")
             );
         }
     }
@@ -129,11 +139,11 @@ fn is_member_request<B>(request: &Request<B>) -> bool {
     request.method() == Method::POST || is_upgrade_request(request)
 }
 
-/// Returns the values of all `X-Forwarded-For` headers of a request, in their order. Bytes that are
+/// Returns the values of all headers of a request with this name, in their order. Bytes that are
 /// not valid text are replaced, not dropped: they come from the client, and the proxy's own entry
 /// stands after them.
-fn forwarded_for(headers: &HeaderMap) -> Option<String> {
-    let values = headers.get_all(FORWARDED_FOR).iter();
+fn forwarded_for(headers: &HeaderMap, name: &str) -> Option<String> {
+    let values = headers.get_all(name).iter();
     let values = values.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let values = values.collect::<Vec<_>>();
     (!values.is_empty()).then(|| values.join(","))
@@ -156,14 +166,35 @@ mod tests {
     #[test]
     fn joins_the_forwarded_addresses_of_all_headers() {
         let several = headers(&[b"192.0.2.1", b"192.0.2.2"]);
-        assert_eq!(forwarded_for(&several).unwrap(), "192.0.2.1,192.0.2.2");
-        assert_eq!(forwarded_for(&headers(&[])), None);
+        assert_eq!(forwarded_for(&several, FORWARDED_FOR).unwrap(), "192.0.2.1,192.0.2.2");
+        assert_eq!(forwarded_for(&headers(&[]), FORWARDED_FOR), None);
     }
 
     #[test]
     fn invalid_text_does_not_hide_the_address_from_the_proxy() {
-        let joined = forwarded_for(&headers(&[b"\xff, 192.0.2.1"])).unwrap();
+        let joined = forwarded_for(&headers(&[b"\xff, 192.0.2.1"]), FORWARDED_FOR).unwrap();
         assert!(joined.ends_with(", 192.0.2.1"), "{joined}");
+    }
+
+    #[test]
+    fn a_named_header_takes_the_place_of_the_forwarded_addresses() {
+        let proxy: IpAddr = "172.16.0.2".parse().unwrap();
+        let remote = Remote {
+            socket: proxy,
+            claimed: proxy,
+        };
+        let trusted = TrustedProxies::new(vec!["0.0.0.0/0".parse().unwrap()]);
+        let clients = ClientAddresses::new(trusted, Some("Fly-Client-IP".into()));
+        // Fly.io appends the app's own address (fly.io/docs/networking/request-headers).
+        let mut request = Request::new(());
+        *request.headers_mut() = headers(&[b"203.0.113.9, 192.0.2.1"]);
+        assert_eq!(clients.address(remote, &request), proxy);
+        for address in ["198.51.100.1", "203.0.113.9"] {
+            request
+                .headers_mut()
+                .append("fly-client-ip", HeaderValue::from_static(address));
+            assert_eq!(clients.address(remote, &request).to_string(), address);
+        }
     }
 
     #[test]
@@ -179,7 +210,7 @@ mod tests {
             (vec!["192.0.2.1".parse().unwrap()], "203.0.113.9"),
             (vec![], "192.0.2.1"),
         ] {
-            let clients = ClientAddresses::new(TrustedProxies::new(trusted));
+            let clients = ClientAddresses::new(TrustedProxies::new(trusted), None);
             assert_eq!(clients.address(remote, &request), client.parse::<IpAddr>().unwrap());
         }
     }

@@ -53,7 +53,8 @@ use self::{
 use crate::{
     admission::Denial,
     http::Http,
-    limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS, Limits},
+    limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS},
+    options::Options,
     shares::Full,
     source::{Source, ip_of},
     tasks::Tasks,
@@ -85,14 +86,10 @@ struct Origin {
 type Event = TransportEvent<Ready<io::Result<(PeerId, StreamMuxerBox)>>, io::Error>;
 
 impl Listener {
-    pub(crate) fn new(
-        noise: noise::Config,
-        tls: Option<TlsAcceptor>,
-        trusted: Vec<AddressRange>,
-        limits: &Limits,
-        http: Arc<Http>,
-    ) -> Self {
-        let clients = ClientAddresses::new(TrustedProxies::new(trusted));
+    pub(crate) fn new(noise: noise::Config, tls: Option<TlsAcceptor>, options: &Options, http: Arc<Http>) -> Self {
+        let trusted = TrustedProxies::new(options.trusted_proxies.clone());
+        let clients = ClientAddresses::new(trusted, options.client_address_header.clone());
+        let limits = &options.limits;
         Self {
             sockets: tcp::tokio::Transport::new(tcp::Config::default().nodelay(true)),
             upgrade: Arc::new(Upgrade::new(noise, tls, clients, http)),

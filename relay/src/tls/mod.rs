@@ -49,6 +49,16 @@ fn report_expiry(certificate: Option<&CertificateDer<'_>>, metrics: &Metrics) {
     metrics.set_certificate_expiry(parsed.map_or(0, |(_, parsed)| parsed.validity().not_after.timestamp()));
 }
 
+/// Returns the authorities for the relay's own requests by HTTPS: Mozilla's, and those of the
+/// system or of `SSL_CERT_FILE`.
+pub(crate) fn https_roots() -> Vec<CertificateDer<'static>> {
+    let system = rustls_native_certs::load_native_certs();
+    for error in system.errors {
+        tracing::warn!("some of the system's certificate authorities are not used: {error}");
+    }
+    [webpki_root_certs::TLS_SERVER_ROOT_CERTS, &system.certs].concat()
+}
+
 /// Returns the cryptography for all TLS of the relay.
 #[expect(deprecated, reason = "ring has no post-quantum key exchange; see docs/security.md")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {

@@ -92,14 +92,28 @@ impl Bucket {
         })
     }
 
-    pub(super) async fn write_mark(&self, mark: &str) -> io::Result<()> {
-        let written = self.write(&self.prefix.clone().join(mark), mark.into()).await;
+    /// Writes a short object beside the mailboxes.
+    pub(super) async fn write_mark(&self, name: &str, text: &str) -> io::Result<()> {
+        let written = self.write(&self.prefix.clone().join(name), text.into()).await;
         written.map_err(with_remedy)
     }
 
-    pub(super) async fn has_mark(&self, mark: &str) -> io::Result<bool> {
-        let read = within(OPERATION_TIMEOUT, self.store.get(&self.prefix.clone().join(mark))).await;
-        Ok(read.and_then(found).map_err(with_remedy)?.is_some())
+    pub(super) async fn read_mark(&self, name: &str) -> io::Result<Option<Bytes>> {
+        let read = async { self.store.get(&self.prefix.clone().join(name)).await?.bytes().await };
+        within(OPERATION_TIMEOUT, read)
+            .await
+            .and_then(found)
+            .map_err(with_remedy)
+    }
+
+    /// Checks that the credentials may write and delete. The object is this process's own, because
+    /// R2 takes only one write a second to a key.
+    pub(super) async fn check_writing(&self, id: i64) -> io::Result<()> {
+        let name = format!("probe-{id:016x}");
+        self.write_mark(&name, "").await?;
+        let deleted = within(OPERATION_TIMEOUT, self.store.delete(&self.prefix.clone().join(name))).await?;
+        deleted
+            .map_err(|error| io::Error::other(format!("the bucket refuses a delete; grant s3:DeleteObject ({error})")))
     }
 
     /// Checks that the bucket says so if it lacks an object. Otherwise, no loss would be repaired.

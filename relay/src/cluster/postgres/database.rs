@@ -9,9 +9,9 @@ use std::{
 use deadpool::managed::{self, Metrics, Object, Pool, PoolError, RecycleError, RecycleResult};
 use deadpool_postgres::ClientWrapper;
 use tokio::time::timeout;
-use tokio_postgres::{Client, Connection, Row, Socket, error::SqlState, tls::TlsStream, types::ToSql};
+use tokio_postgres::{Client, Row, error::SqlState, types::ToSql};
 
-use super::connector::{Connector, describe};
+use super::connector::{Connector, OpenConnection, describe};
 
 /// Time for a statement, with the wait for a connection. Members wait longer for an answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,13 +79,13 @@ impl Database {
     }
 
     /// Opens a connection outside the pool. The caller has to poll it.
-    pub(super) async fn connect(
-        &self,
-    ) -> io::Result<(Client, Connection<Socket, impl TlsStream + Send + Unpin + use<>>)> {
-        let connected = timeout(TIMEOUT, self.pool.manager().connector.connect()).await;
-        connected
-            .map_err(|_| unavailable("no connection in time"))?
-            .map_err(unavailable)
+    pub(super) async fn connect(&self) -> io::Result<(Client, OpenConnection)> {
+        in_time(self.pool.manager().connector.connect()).await
+    }
+
+    /// See [`Connector::check_sessions`].
+    pub(super) async fn check_sessions(&self) -> io::Result<()> {
+        in_time(self.pool.manager().connector.check_sessions()).await
     }
 
     async fn query_within(&self, time: Duration, statement: &str, parameters: Parameters<'_>) -> io::Result<Vec<Row>> {
@@ -189,6 +189,13 @@ pub(super) async fn within<T>(
         };
         io::Error::new(kind, format!("PostgreSQL: {}", describe(&error)))
     })
+}
+
+async fn in_time<T>(connecting: impl Future<Output = Result<T, String>>) -> io::Result<T> {
+    let connected = timeout(TIMEOUT, connecting).await;
+    connected
+        .map_err(|_| unavailable("no connection in time"))?
+        .map_err(unavailable)
 }
 
 pub(super) fn unavailable(reason: impl fmt::Display) -> io::Error {

@@ -4,11 +4,15 @@
 //! * `storage` keeps the mailboxes there, and `garbage` deletes from the bucket.
 //! * The `publisher` writes who is connected to this process, and the `directory` reads that of
 //!   all. `tunnels` carry circuits between processes.
+//! * `clock` compares the time of this process with the database's.
 //! * `hints` shares the changes of mailboxes, and `traffic` the daily use of subjects.
 
 mod bucket;
+mod clock;
 mod connector;
 mod database;
+mod database_tls;
+mod database_url;
 mod directory;
 mod garbage;
 mod hints;

@@ -23,6 +23,7 @@ use tokio::{
 };
 
 use super::{
+    clock,
     database::{Database, RECONNECT_DELAY, SYNC_STANDBY, random_id, unavailable},
     tunnels::Tunnels,
 };
@@ -224,6 +225,7 @@ impl Publisher {
 
     /// Adds a new row for this process, and marks all its other rows as missing.
     async fn announce(&self) -> io::Result<()> {
+        clock::check_and_repair(&self.database).await?;
         let id = random_id()?;
         let insert = "INSERT INTO processes (id, address) VALUES ($1, $2)";
         self.database.query(insert, &[&id, &self.address]).await?;
@@ -243,6 +245,7 @@ impl Publisher {
             while Instant::now() < heartbeat_at && timeout_at(heartbeat_at, self.has_work.notified()).await.is_ok() {
                 self.write_batch(id).await?;
             }
+            clock::check(&self.database).await?;
             // The other statements change only unlogged tables, which would hide that writes hang.
             self.database.query(SYNC_STANDBY, &[]).await?;
             if self.database.query(HEARTBEAT, &[&id]).await?.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use tokio_postgres::Transaction;
+use tokio_postgres::{Client, Transaction};
 
 use super::{
     bucket::Bucket,
@@ -12,10 +12,13 @@ use crate::{identity::Identity, mailboxes::ClaimError};
 
 /// Each one only adds to the earlier ones. So a process also runs on the tables of a later release,
 /// and two releases can run together.
-const MIGRATIONS: [&str; 1] = [include_str!("migrations/1.sql")];
+const MIGRATIONS: [&str; 2] = [include_str!("migrations/1.sql"), include_str!("migrations/2.sql")];
 
 /// The key of the advisory lock that lets one process prepare at a time.
 const LOCK: i64 = i64::from_be_bytes(*b"gossipst");
+
+/// The object that names the mark of the bucket's database.
+const OWNER_MARK: &str = "database";
 
 /// Time for a migration, and for the wait for that of another process.
 const MIGRATION_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(2);
@@ -33,13 +36,18 @@ pub(super) async fn prepare(
     identity: &Identity,
     purpose: Purpose,
 ) -> Result<(), ClaimError> {
+    database.check_sessions().await.map_err(with_remedy)?;
     let (mut client, connection) = database.connect().await.map_err(with_remedy)?;
     // It ends when the client is dropped.
     tokio::spawn(connection);
-    let transaction = within(TIMEOUT, client.transaction()).await?;
+    let transaction = lock(&mut client).await?;
     within(MIGRATION_TIMEOUT, migrate(&transaction)).await?;
-    let is_importing = claim(&transaction, bucket, identity).await?;
-    bucket.check_missing().await?;
+    within(MIGRATION_TIMEOUT, transaction.commit()).await?;
+    // Without the lock, because other processes must not wait for this one's bucket.
+    claim(&client, bucket, identity).await?;
+    let transaction = lock(&mut client).await?;
+    let relay = within(TIMEOUT, transaction.query_one("SELECT is_importing FROM relay", &[])).await?;
+    let is_importing: bool = relay.get(0);
     match purpose {
         Purpose::Serve if is_importing => {
             return Err(io::Error::other("an import has not finished; run it again, and it continues").into());
@@ -57,11 +65,15 @@ pub(super) async fn finish_import(database: &Database) -> io::Result<()> {
         .map(drop)
 }
 
+/// Begins a transaction that only one process at a time has.
+async fn lock(client: &mut Client) -> io::Result<Transaction<'_>> {
+    let transaction = within(TIMEOUT, client.transaction()).await?;
+    let lock = format!("SET LOCAL lock_timeout = '120s'; SELECT pg_advisory_xact_lock({LOCK})");
+    within(MIGRATION_TIMEOUT, transaction.batch_execute(&lock)).await?;
+    Ok(transaction)
+}
+
 async fn migrate(transaction: &Transaction<'_>) -> Result<(), tokio_postgres::Error> {
-    transaction.batch_execute("SET LOCAL lock_timeout = '120s'").await?;
-    transaction
-        .execute("SELECT pg_advisory_xact_lock($1)", &[&LOCK])
-        .await?;
     // `IF NOT EXISTS` would need the right to create, which the user may lack later.
     let missing = "SELECT to_regnamespace('gossipstore') IS NULL, to_regclass('gossipstore.migrations') IS NULL";
     let missing = transaction.query_one(missing, &[]).await?;
@@ -87,30 +99,50 @@ async fn migrate(transaction: &Transaction<'_>) -> Result<(), tokio_postgres::Er
     Ok(())
 }
 
-/// Checks the key and the bucket, or records them in a new database. Returns whether an import is
-/// unfinished.
-async fn claim(transaction: &Transaction<'_>, bucket: &Bucket, identity: &Identity) -> Result<bool, ClaimError> {
+/// Checks that the key, the database and the bucket belong together, or records that in new ones.
+///
+/// The database names a mark, which the bucket has from before. The bucket names that mark last. So
+/// a start that is interrupted, or runs beside another, leaves nothing that stops the next one.
+async fn claim(client: &Client, bucket: &Bucket, identity: &Identity) -> Result<(), ClaimError> {
+    const READ: &str = "SELECT owner, mark FROM relay";
     let owner = identity.peer_id().to_string();
-    let read = transaction.query_opt("SELECT owner, mark, is_importing FROM relay", &[]);
-    let Some(relay) = within(TIMEOUT, read).await? else {
+    let named = bucket.read_mark(OWNER_MARK).await?;
+    bucket.check_missing().await?;
+    bucket.check_writing(random_id()?).await?;
+    if named.is_none() && within(TIMEOUT, client.query_opt(READ, &[])).await?.is_none() {
         let mark = format!("database-{:016x}", random_id()?);
-        bucket.write_mark(&mark).await?;
-        let insert = "INSERT INTO relay (owner, mark) VALUES ($1, $2)";
-        within(TIMEOUT, transaction.execute(insert, &[&owner, &mark])).await?;
-        return Ok(false);
+        bucket.write_mark(&mark, &mark).await?;
+        let insert = "INSERT INTO relay (owner, mark) VALUES ($1, $2) ON CONFLICT DO NOTHING";
+        within(TIMEOUT, client.execute(insert, &[&owner, &mark])).await?;
+    }
+    // With another database, devices would see two relays under one key.
+    let other_database = || {
+        io::Error::other(format!(
+            "the bucket belongs to another database; check --database, or delete the bucket's object `{OWNER_MARK}` \
+             if that database is lost"
+        ))
     };
+    let relay = within(TIMEOUT, client.query_opt(READ, &[]))
+        .await?
+        .ok_or_else(other_database)?;
     if relay.get::<_, &str>(0) != owner {
         return Err(ClaimError::OtherKey(Some(relay.get(0))));
     }
     // With another bucket, this process would miss all objects, and the others those that it adds.
-    let mark = relay.get(1);
-    if !bucket.has_mark(mark).await? {
+    let mark: &str = relay.get(1);
+    if bucket.read_mark(mark).await?.is_none() {
         let message = format!("the bucket lacks the object {mark}, so it is not that of this database; check --bucket");
         return Err(io::Error::other(message).into());
     }
-    // This shows that the credentials may write.
-    bucket.write_mark(mark).await?;
-    Ok(relay.get(2))
+    match named {
+        Some(named) if named != mark => Err(other_database().into()),
+        Some(_) => Ok(()),
+        None => match bucket.write_mark(OWNER_MARK, mark).await {
+            // R2 refuses the write if another process has just made it.
+            Err(error) if bucket.read_mark(OWNER_MARK).await?.is_none_or(|named| named != mark) => Err(error.into()),
+            _ => Ok(()),
+        },
+    }
 }
 
 /// A mailbox that devices have used in the cluster must not be replaced by the folder's, nor the
@@ -133,11 +165,13 @@ async fn begin_import(transaction: &Transaction<'_>) -> io::Result<()> {
 }
 
 fn with_remedy(error: io::Error) -> io::Error {
-    let remedy = match error.to_string().contains("TLS") {
-        true => {
-            "add sslrootcert=<the PEM file of its authority> to --database, or sslmode=disable in a trusted network"
-        }
-        false => "check --database",
+    let reason = error.to_string();
+    let remedy = if reason.contains("not valid for name") {
+        "use a name of its certificate in --database, or sslmode=verify-ca if that names no host"
+    } else if reason.contains("TLS") {
+        "add sslrootcert=<the PEM file of its authority> to --database, or sslmode=disable in a trusted network"
+    } else {
+        "check --database"
     };
     io::Error::other(format!("{error}; {remedy}"))
 }

@@ -19,16 +19,18 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Full buckets are deleted at each so many turns.
 const TURNS_PER_CLEANUP: u64 = 120;
 
-/// All processes lock the rows in the same order, so that none waits for another in a circle.
+/// All processes lock the rows in the same order, so that none waits for another in a circle. No
+/// time has passed since a `counted_at` in the future, whose clock was wrong.
 const ADD: &str = "
-    INSERT INTO traffic AS old (subject, full_at)
-    SELECT subject, now() + make_interval(secs => seconds)
+    INSERT INTO traffic AS old (subject, full_at, counted_at)
+    SELECT subject, now() + make_interval(secs => seconds), now()
     FROM unnest($1::text[], $2::float8[]) AS used (subject, seconds) ORDER BY subject
-    ON CONFLICT (subject) DO UPDATE SET full_at = greatest(old.full_at, now()) + (excluded.full_at - now())
+    ON CONFLICT (subject) DO UPDATE SET counted_at = now(),
+        full_at = excluded.full_at + greatest(old.full_at - greatest(old.counted_at, now()), interval '0')
     RETURNING subject, extract(epoch FROM full_at - now())::float8";
 
 const READ: &str = "
-    SELECT subject, extract(epoch FROM full_at - now())::float8 FROM traffic
+    SELECT subject, extract(epoch FROM full_at - greatest(counted_at, now()))::float8 FROM traffic
     WHERE full_at > now() AND ($1::text IS NULL OR subject = $1)";
 
 const CLEAN_UP: &str = "

@@ -397,6 +397,39 @@ async fn a_public_key_admits_its_tokens_and_is_no_secret_for_others() {
 }
 
 #[tokio::test]
+async fn a_key_set_behind_a_private_authority_is_read_with_the_systems_certificates() {
+    use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
+
+    let data = tempfile::tempdir().unwrap();
+    super::certificates::Authority::new(data.path()).issue("server", "localhost");
+    let certificate = CertificateDer::from_pem_file(data.path().join("server.pem")).unwrap();
+    let key = PrivateKeyDer::from_pem_file(data.path().join("server.key")).unwrap();
+    #[expect(deprecated, reason = "the relay has only ring")]
+    let tls = rustls::ServerConfig::builder().with_no_client_auth();
+    let tls = Arc::new(tls.with_single_cert(vec![certificate], key).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://localhost:{}/jwks.json", listener.local_addr().unwrap().port());
+    std::thread::spawn(move || {
+        for socket in listener.incoming().flatten() {
+            let mut socket = rustls::StreamOwned::new(rustls::ServerConnection::new(Arc::clone(&tls)).unwrap(), socket);
+            let _ = socket.read(&mut [0; 4096]);
+            let body = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "x": PUBLIC_X }] }).to_string();
+            let _ = write!(
+                socket,
+                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
+        }
+    });
+    let arguments = ["--token-jwks", &url, "--token-audience=relay"];
+    assert_start_fails(&[&super::EPHEMERAL[..], &arguments].concat(), "cannot read the keys");
+    let mut command = super::command_with_data(data.path(), &arguments);
+    let relay = RelayProcess::spawn(command.env("SSL_CERT_FILE", data.path().join("ca.pem")));
+    let token = sign_with_private_key("any");
+    assert!(Mailbox::with_token(&relay, 1, Some(&token)).await.is_ok());
+}
+
+#[tokio::test]
 async fn a_key_set_is_read_again_when_a_token_names_a_new_key() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/jwks.json", listener.local_addr().unwrap());

@@ -4,6 +4,7 @@
 #![cfg(unix)]
 
 mod admission;
+mod certificates;
 #[cfg(feature = "cluster")]
 mod cluster;
 mod devices;
@@ -49,7 +50,7 @@ fn command_with_data(data: &Path, arguments: &[&str]) -> Command {
     command.arg("--data").arg(data).args(arguments);
     #[cfg(feature = "cluster")]
     if is_on_cluster() {
-        command.envs(cluster::settings(&cluster::Postgres::shared(), data));
+        command.envs(cluster::settings(&cluster::Postgres::of(data), data));
     }
     command
 }

@@ -11,7 +11,7 @@ use super::{Postgres, settings};
 
 /// Returns the paths of the objects of all mailboxes.
 pub(crate) fn bucket_objects(data: &TempDir) -> Vec<String> {
-    let [_, (_, bucket), _] = settings(&Postgres::shared(), data.path());
+    let [_, (_, bucket), _] = settings(&Postgres::of(data.path()), data.path());
     let root = bucket.replace("s3:/", "/buckets");
     let mut paths = paths_below(&root);
     // The mark of the database is in no folder.

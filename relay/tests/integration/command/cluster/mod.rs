@@ -1,6 +1,9 @@
-//! What only a cluster has, on real PostgreSQL, SeaweedFS and HAProxy: `npm run gate -- cluster`.
+//! What only a cluster has, on real PostgreSQL, SeaweedFS, HAProxy and PgBouncer:
+//! `npm run gate -- cluster`.
 
 mod bucket;
+mod clocks;
+mod connections;
 mod faults;
 mod parts;
 mod sockets;
@@ -25,9 +28,9 @@ fn start(arguments: &[&str]) -> ([RelayProcess; 3], TempDir) {
     ([(); 3].map(|()| RelayProcess::alone(data.path(), arguments)), data)
 }
 
-/// Runs statements in the database of a cluster on the shared server.
+/// Runs statements in the database of a cluster.
 pub(super) fn query(data: &TempDir, statements: &str) -> String {
-    Postgres::shared().query(&database_of(data.path()), statements)
+    Postgres::of(data.path()).query(&database_of(data.path()), statements)
 }
 
 /// Writes a key at one device, and waits until the other has it.

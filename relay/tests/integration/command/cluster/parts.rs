@@ -4,7 +4,10 @@
 use std::{
     env, fs,
     net::{TcpListener, TcpStream},
-    os::unix::{fs::chown, process::CommandExt as _},
+    os::unix::{
+        fs::{PermissionsExt as _, chown},
+        process::CommandExt as _,
+    },
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicU16, Ordering},
@@ -18,6 +21,9 @@ use tempfile::TempDir;
 /// PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
 
+/// Names the server of a cluster that has its own.
+const PORT_FILE: &str = "postgres-port";
+
 pub(crate) struct Postgres {
     pub(crate) port: u16,
     /// `None` for the server that all tests share.
@@ -28,6 +34,25 @@ pub(crate) struct Postgres {
 pub(crate) struct Balancer {
     process: Child,
     pub(crate) port: u16,
+}
+
+/// PgBouncer in front of the shared server.
+pub(crate) struct Pooler {
+    process: Child,
+    port: u16,
+    _folder: TempDir,
+}
+
+/// Gives a program a clock whose offset, such as `+2d`, is in a file. The program `faketime` would
+/// stand between the test and its signals.
+pub(crate) fn with_clock<'a>(command: &'a mut Command, file: &Path) -> &'a mut Command {
+    let library = Command::new("faketime")
+        .args(["-f", "+0", "printenv", "LD_PRELOAD"])
+        .output();
+    command
+        .env("LD_PRELOAD", String::from_utf8(library.unwrap().stdout).unwrap().trim())
+        .env("FAKETIME_TIMESTAMP_FILE", file)
+        .envs([("FAKETIME_NO_CACHE", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")])
 }
 
 /// Returns the variables for a process of the cluster that a folder stands for. The first call
@@ -88,6 +113,43 @@ impl Postgres {
         }
     }
 
+    /// Returns the server of the cluster that a folder stands for.
+    pub(crate) fn of(data: &Path) -> Self {
+        match fs::read_to_string(data.join(PORT_FILE)) {
+            Ok(port) => Self {
+                port: port.parse().unwrap(),
+                own: None,
+            },
+            Err(_) => Self::shared(),
+        }
+    }
+
+    /// Starts a server for the cluster that a folder stands for.
+    pub(crate) fn own_for(data: &Path) -> Self {
+        let postgres = Self::own();
+        fs::write(data.join(PORT_FILE), postgres.port.to_string()).unwrap();
+        postgres
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.own.as_ref().unwrap().0.path()
+    }
+
+    /// Writes a file that only the server can read.
+    pub(crate) fn write_file(&self, name: &str, text: &str) {
+        let (path, new) = (self.folder().join(name), self.folder().join("new"));
+        fs::write(&new, text).unwrap();
+        fs::set_permissions(&new, fs::Permissions::from_mode(0o600)).unwrap();
+        if is_root() {
+            chown(&new, Some(NOBODY), Some(NOBODY)).unwrap();
+        }
+        fs::rename(new, path).unwrap();
+    }
+
+    pub(crate) fn set_days_ahead(&self, days: u64) {
+        self.write_file("clock", &format!("+{days}d"));
+    }
+
     /// Starts a server that only the caller uses.
     pub(crate) fn own() -> Self {
         let folder = tempfile::tempdir().unwrap();
@@ -113,6 +175,7 @@ impl Postgres {
             port: free_port(),
             own: Some((folder, None)),
         };
+        postgres.set_days_ahead(0);
         postgres.start();
         postgres
     }
@@ -120,12 +183,10 @@ impl Postgres {
     pub(crate) fn start(&mut self) {
         let (folder, process) = self.own.as_mut().unwrap();
         let port = format!("--port={}", self.port);
-        let options = [
-            "-D.",
-            &port,
-            "--listen_addresses=127.0.0.1",
-            "--unix_socket_directories=",
-        ];
+        let sockets = format!("--unix_socket_directories={}", folder.path().display());
+        let mut server = server_command("postgres", folder.path());
+        with_clock(&mut server, &folder.path().join("clock"));
+        server.args(["-D.", &port, "--listen_addresses=127.0.0.1", &sockets]);
         let mut is_ready = Command::new(program("pg_isready"));
         is_ready.args(["--quiet", "--host=127.0.0.1", "--username=postgres", &port]);
         eventually(|| {
@@ -134,7 +195,7 @@ impl Postgres {
                 .as_mut()
                 .is_none_or(|process| process.try_wait().unwrap().is_some())
             {
-                *process = Some(server_command("postgres", folder.path()).args(options).spawn().unwrap());
+                *process = Some(server.spawn().unwrap());
             }
             is_ready.status().unwrap().success()
         });
@@ -231,11 +292,50 @@ impl Drop for Balancer {
     }
 }
 
+impl Pooler {
+    pub(crate) fn start(settings: &str) -> Self {
+        let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        let settings = format!(
+            "[databases]\n* = host=127.0.0.1 port={} user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {port}\nunix_socket_dir =\nauth_type = any\n{settings}\n",
+            Postgres::shared().port
+        );
+        fs::write(folder.path().join("pgbouncer.ini"), settings).unwrap();
+        let mut command = Command::new("pgbouncer");
+        command.current_dir(&folder).stderr(Stdio::null());
+        command.args(is_root().then_some("--user=nobody"));
+        let pooler = Self {
+            process: command.arg("pgbouncer.ini").spawn().unwrap(),
+            port,
+            _folder: folder,
+        };
+        eventually(|| TcpStream::connect(("127.0.0.1", port)).is_ok());
+        pooler
+    }
+
+    /// Returns the argument for the cluster that a folder stands for.
+    pub(crate) fn argument(&self, data: &Path) -> String {
+        format!(
+            "--database=postgresql://postgres@127.0.0.1:{}/{}",
+            self.port,
+            database_of(data)
+        )
+    }
+}
+
+impl Drop for Pooler {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
 fn variable(name: &str) -> String {
     env::var(name).expect("run `npm run gate -- cluster`, or `npm run bench -- cluster`")
 }
 
-fn program(name: &str) -> PathBuf {
+pub(crate) fn program(name: &str) -> PathBuf {
     Path::new(&variable("GOSSIPSTORE_POSTGRES")).join(name)
 }
 

@@ -11,7 +11,11 @@ use std::{
 use gossipstore_core::mailbox::{Action, PackId};
 use tempfile::TempDir;
 
-use super::{bucket_objects, device, parts::eventually, query, start, until_in_mailbox};
+use super::{
+    Postgres, bucket_objects, device,
+    parts::{eventually, with_clock},
+    query, start, until_in_mailbox,
+};
 use crate::command::{
     ANY_PORT, RelayProcess,
     admission::{self, put, subjects, token},
@@ -60,9 +64,13 @@ impl Outage {
 
     /// Answers the downloads whose request contains `pattern` in place of the bucket.
     fn refuse(&self, pattern: &'static str, status: u16, body: &str) {
+        self.refuse_method("GET ", pattern, status, body);
+    }
+
+    fn refuse_method(&self, method: &'static str, pattern: &'static str, status: u16, body: &str) {
         let length = body.len();
         let answer = format!("HTTP/1.1 {status} Refused\r\nContent-Length: {length}\r\n\r\n{body}");
-        self.plan.lock().unwrap().refusal = Some((pattern, answer));
+        self.plan.lock().unwrap().refusal = Some((method, pattern, answer));
     }
 }
 
@@ -71,13 +79,13 @@ impl Outage {
 struct Plan {
     passed: u128,
     lost: u128,
-    refusal: Option<(&'static str, String)>,
+    refusal: Option<(&'static str, &'static str, String)>,
 }
 
 impl Plan {
     fn answer_to(&self, message: &[u8]) -> Option<String> {
-        let (pattern, answer) = self.refusal.as_ref()?;
-        let download = str::from_utf8(message.strip_prefix(b"GET ")?).ok()?;
+        let (method, pattern, answer) = self.refusal.as_ref()?;
+        let download = str::from_utf8(message.strip_prefix(method.as_bytes())?).ok()?;
         download.contains(pattern).then(|| answer.clone())
     }
 
@@ -106,26 +114,15 @@ fn count_in_bucket(data: &TempDir) -> usize {
     bucket_objects(data).len()
 }
 
-/// Lets a process sweep whose clock is so many days ahead. Calls must be two days apart, or the
-/// relay would not trust its clock.
-fn sweep_after(days: u64, data: &TempDir) {
-    // The program `faketime` would stand between the test and the signals of the relay.
-    let library = Command::new("faketime")
-        .args(["-f", "+0", "printenv", "LD_PRELOAD"])
-        .output();
-    let library = String::from_utf8(library.unwrap().stdout).unwrap();
+/// Lets a process sweep while all clocks are so many days ahead. Calls must be two days apart, or
+/// the relay would not trust its clock.
+fn sweep_after(days: u64, data: &TempDir, postgres: &Postgres) {
+    postgres.set_days_ahead(days);
+    let clock = data.path().join("clock");
+    std::fs::write(&clock, format!("+{days}d")).unwrap();
     let mut command = command_with_data(data.path(), &["--mailbox-days", "90"]);
-    command.env("LD_PRELOAD", library.trim());
-    command
-        .env("FAKETIME", format!("+{days}d"))
-        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     // The bucket would refuse a signature of that time.
-    command.env("AWS_SKIP_SIGNATURE", "true");
-    // The database's clock cannot be set, so its times move back instead.
-    query(
-        data,
-        "UPDATE mailboxes SET due = due - interval '2 days'; UPDATE garbage SET due = due - interval '2 days'",
-    );
+    with_clock(&mut command, &clock).env("AWS_SKIP_SIGNATURE", "true");
     let relay = RelayProcess::spawn(&mut command);
     let due = "SELECT (SELECT count(*) FROM mailboxes WHERE due < now()) + (SELECT count(*) FROM garbage WHERE due < now() + interval '2 hours')";
     eventually(|| query(data, due) == "0");
@@ -136,6 +133,7 @@ fn sweep_after(days: u64, data: &TempDir) {
 #[tokio::test]
 async fn an_outage_of_the_bucket_at_any_point_loses_no_pack_and_leaves_no_object_behind() {
     let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    let postgres = Postgres::own_for(data.path());
     let relay = RelayProcess::spawn(command_with_data(data.path(), &["-q"]).env("AWS_ENDPOINT", &outage.endpoint));
     let mailbox = Mailbox::at(&relay, 1).await;
     let observer = RelayProcess::alone(data.path(), &["-q"]);
@@ -163,12 +161,13 @@ async fn an_outage_of_the_bucket_at_any_point_loses_no_pack_and_leaves_no_object
     drop((relay, observer));
 
     assert!(count_in_bucket(&data) > 20);
-    (1..=10).for_each(|step| sweep_after(2 * step, &data));
+    (1..=10).for_each(|step| sweep_after(2 * step, &data, &postgres));
     let rows = query(
         &data,
         "SELECT (SELECT count(*) FROM objects), (SELECT count(*) FROM garbage)",
     );
     assert_eq!((count_in_bucket(&data), &*rows), (1, "1|0"));
+    postgres.set_days_ahead(0);
     let relay = RelayProcess::alone(data.path(), &[]);
     assert_eq!(Mailbox::at(&relay, 1).await.list().await, listed);
 }
@@ -199,6 +198,7 @@ fn a_process_does_not_start_with_a_bucket_that_calls_a_missing_object_forbidden(
 #[tokio::test]
 async fn a_mailbox_at_rest_is_left_alone_until_it_expires() {
     let data = tempfile::tempdir().unwrap();
+    let postgres = Postgres::own_for(data.path());
     let relay = RelayProcess::with_data(data.path(), &[]);
     Mailbox::at(&relay, 1).await.put_whole(1, &[], &[1; 20_000], b"").await;
     drop(relay);
@@ -209,10 +209,10 @@ async fn a_mailbox_at_rest_is_left_alone_until_it_expires() {
         )
     };
     assert_eq!(days_until_due(), "1");
-    sweep_after(2, &data);
+    sweep_after(2, &data, &postgres);
     assert_eq!((days_until_due(), count_in_bucket(&data)), ("30".into(), 1));
     for step in 2..=48 {
-        sweep_after(2 * step, &data);
+        sweep_after(2 * step, &data, &postgres);
     }
     let rows = "SELECT (SELECT count(*) FROM mailboxes), sum(mailboxes), sum(bytes) FROM totals";
     assert_eq!((&*query(&data, rows), count_in_bucket(&data)), ("0|0|0", 0));
@@ -289,7 +289,7 @@ async fn short_edits_go_on_while_many_uploads_wait_for_a_hanging_bucket() {
 }
 
 #[track_caller]
-fn assert_fails(command: &mut Command, reason: &str) {
+pub(super) fn assert_fails(command: &mut Command, reason: &str) {
     let output = command.output().unwrap();
     let log = String::from_utf8(output.stderr).unwrap();
     assert!(
@@ -315,7 +315,7 @@ fn a_process_with_a_wrong_setting_does_not_start_and_names_the_remedy() {
         ),
         (
             "--database=postgresql://relay:hunter2@127.0.0.1/relay?no=such",
-            "unknown options",
+            "the option no;",
         ),
         (
             "--database='postgresql://relay:hunter2@db/relay?sslmode=require'",
@@ -343,6 +343,43 @@ fn a_process_with_a_wrong_setting_does_not_start_and_names_the_remedy() {
     );
 }
 
+#[test]
+fn a_process_with_another_database_than_the_buckets_does_not_start() {
+    let ([_relay, ..], data) = start(&[]);
+    let staging = tempfile::tempdir().unwrap();
+    let [(_, url), ..] = super::settings(&Postgres::shared(), staging.path());
+    let mut command = command_with_data(data.path(), &[&format!("--database={url}")]);
+    for _ in 0..2 {
+        assert_fails(&mut command, "the bucket belongs to another database");
+    }
+    RelayProcess::alone(data.path(), &[]);
+}
+
+#[test]
+fn a_start_writes_no_object_that_an_earlier_one_has_written() {
+    let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    RelayProcess::alone(data.path(), &[]);
+    // R2 takes one write a second to a key (developers.cloudflare.com/r2/platform/limits).
+    outage.refuse_method("PUT ", "/database", 429, "");
+    RelayProcess::spawn(command_with_data(data.path(), &[]).env("AWS_ENDPOINT", &outage.endpoint));
+}
+
+#[tokio::test]
+#[expect(clippy::await_holding_lock, reason = "the lock makes the bucket hang")]
+async fn a_process_that_waits_for_its_bucket_does_not_hold_up_the_start_of_another() {
+    let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    let hanging = outage.plan.lock().unwrap();
+    let mut waiting = command_with_data(data.path(), &[]);
+    let mut waiting = waiting.env("AWS_ENDPOINT", &outage.endpoint).spawn().unwrap();
+    eventually(|| query(&data, "SELECT to_regclass('relay')") == "relay");
+    let relay = RelayProcess::alone(data.path(), &[]);
+    Mailbox::at(&relay, 1).await.put(1, None, &[]).await.unwrap();
+    assert_eq!(waiting.try_wait().unwrap(), None);
+    waiting.kill().unwrap();
+    waiting.wait().unwrap();
+    drop(hanging);
+}
+
 #[tokio::test]
 async fn processes_start_together_on_an_empty_database_and_on_the_tables_of_a_later_release() {
     let data = tempfile::tempdir().unwrap();
@@ -354,7 +391,7 @@ async fn processes_start_together_on_an_empty_database_and_on_the_tables_of_a_la
     });
     query(
         &data,
-        "INSERT INTO migrations VALUES (2); ALTER TABLE mailboxes ADD later text; ALTER TABLE objects ADD later text; ALTER TABLE shares ADD later text",
+        "INSERT INTO migrations SELECT max(number) + 1 FROM migrations; ALTER TABLE mailboxes ADD later text; ALTER TABLE objects ADD later text; ALTER TABLE shares ADD later text",
     );
     let relay = RelayProcess::alone(data.path(), &admission::ARGUMENTS);
     let mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
