@@ -7,7 +7,7 @@ import { addressOf, CONTENDERS, IDLE_MS, originOf, serveRows, serveSites } from 
 export const title = 'A return visit';
 export const description = `The page of [the first visit](#the-first-visit) is opened again, and shows 50 rows from the
 disk. The time counts from the navigation. The processor is throttled four times, the scripts are in the browser's cache, and
-GossipStore connects to a relay. In the last row, it also has a view for each of 20 cards, and a key that expires.`;
+GossipStore connects to a relay. Each visit lasts three seconds. In the last row, it also has a view for each of 20 cards, and a key that expires.`;
 export const parts = ['package', 'relay'];
 
 export async function measure(harness) {
@@ -33,7 +33,7 @@ export async function measure(harness) {
     await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: 4 });
     await page.goto(addressOf(sites[name], { relays, hasCards }));
     const { shownAt } = await page.evaluate(() => window.loaded.firstRows());
-    await setTimeout(harness.scale(1_000, 0));
+    await setTimeout(harness.scale(IDLE_MS, 0));
     await page.close();
     return { shownAt };
   }

@@ -57,7 +57,9 @@ export async function readDiskState(database: OpenedDatabase, request: OpenReque
   ]);
   const names = keys?.result.map((key) => new Uint8Array(key as ArrayBuffer).join()) ?? [];
   const [base, patch] = [BASE_KEY, PATCH_KEY].map((name) => records[names.indexOf(name)]);
-  const inputs = [ENGINE_MARK, TABS_VERSION, database.identity, request, typeof request.token, settings];
+  const options = Object.entries(request).filter(([, value]) => value !== undefined);
+  options.sort(([one], [other]) => (one < other ? -1 : 1));
+  const inputs = [ENGINE_MARK, TABS_VERSION, database.identity, options, settings];
   // Each record ends with the checksum of its key and its content, so no two lists give one text.
   const parts = [new TextEncoder().encode(JSON.stringify(inputs)), ...records];
   const length = parts.reduce((sum, part) => sum + part.length, 0);

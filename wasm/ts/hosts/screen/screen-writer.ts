@@ -17,7 +17,8 @@ export class ScreenWriter {
 
   /** @param isReplaced whether another tab has taken the store over, also unnoticed */
   constructor(request: Calls['open']['request'], host: LocalHost, isReplaced: () => Promise<boolean>) {
-    this.#request = request;
+    // The visits after a join come without its invitation.
+    this.#request = { ...request, invitation: undefined, store: undefined };
     this.#host = host;
     this.#isReplaced = isReplaced;
   }
@@ -68,8 +69,9 @@ export class ScreenWriter {
  * unusual one, which only the engine can judge anew.
  */
 function toFirstStatus(status: Status): Status | undefined {
-  const { arrived, partial, writesRejected, storage, pending } = status;
-  if (!arrived || partial || writesRejected || storage.problem || storage.unsaved) return undefined;
+  const { arrived, partial, writesRejected, invitationRefused, storage, pending } = status;
+  if (!arrived || partial || writesRejected || invitationRefused || storage.problem || storage.unsaved)
+    return undefined;
   const relays = status.relays.map(({ address }) => ({ address, state: 'connecting' as const }));
   const network = relays.length > 0 ? 'connecting' : 'offline';
   const sync = pending === 0 ? 'saved' : network === 'offline' ? 'offline' : 'checking';
