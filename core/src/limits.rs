@@ -3,6 +3,8 @@
 //! Section 5 of PROTOCOL.md lists them with their reasons. They have a module of their own because
 //! both `store` and `wire` need them.
 
+pub use gossipstore_relay_protocol::mailbox::AUTHORS_MAX;
+
 use crate::time::Timestamp;
 
 /// The longest key, in bytes of UTF-8. All keys stay in memory permanently, and 1 KiB is enough for
@@ -21,10 +23,6 @@ pub const TXN_EVENTS_MAX: usize = 65_536;
 /// longest key and inline value still fits a frame (1,024 x 27 bytes + 1 KiB + 32 KiB + header < 64
 /// KiB).
 pub const REMOVES_MAX: usize = 1_024;
-
-/// The most authors in a version vector. At 19 bytes each, a session can transfer this many in a
-/// few seconds.
-pub const AUTHORS_MAX: usize = 1_000_000;
 
 /// The most tips in a frontier. The frontiers of honest replicas have few tips: each write replaces
 /// all tips that its author saw, and a replica joins a frontier that has grown long within seconds.

@@ -73,7 +73,7 @@ struct StoreOptions {
 }
 
 #[derive(Deserialize, Tsify)]
-struct IceServerOptions {
+pub(crate) struct IceServerOptions {
     urls: Vec<String>,
     #[serde(default)]
     username: Option<String>,
@@ -93,7 +93,7 @@ struct CacheLimits {
 pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
     let options: StoreOptions = convert::from_js(options)?;
     let secret = options.secret.map(|bytes| secret_of(&bytes.0)).transpose()?;
-    let ice = options.ice.map(|list| list.into_iter().map(ice_server).collect());
+    let ice = options.ice.map(ice_servers);
     let limits = options.cache.unwrap_or_default();
     // The casts saturate.
     let cache = cache::Limits::new(
@@ -134,10 +134,11 @@ pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
     Ok((node_options, endpoints))
 }
 
-fn ice_server(server: IceServerOptions) -> IceServer {
-    IceServer {
+pub(crate) fn ice_servers(list: Vec<IceServerOptions>) -> Vec<IceServer> {
+    let convert = |server: IceServerOptions| IceServer {
         urls: server.urls,
         username: server.username,
         credential: server.credential,
-    }
+    };
+    list.into_iter().map(convert).collect()
 }

@@ -1,6 +1,6 @@
 /** The answers of password managers. `accounts.spec.ts` uses a browser's own authenticator. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { readPasskey } from '../ts/extensions/account/passkey.js';
+import { createPasskey, readPasskey } from '../ts/extensions/account/passkey.js';
 
 const OUTPUT = crypto.getRandomValues(new Uint8Array(32));
 
@@ -14,6 +14,16 @@ function ask(get: (options: CredentialRequestOptions) => Promise<unknown>, signa
 
 const answer = (first: unknown) =>
   ask(async () => ({ getClientExtensionResults: () => ({ prf: { results: { first } } }) }));
+
+it.each([{}, { prf: { enabled: false } }])(
+  'takes a passkey that says %j at its creation, and derives at sign-in',
+  async (said) => {
+    const root = await answer(OUTPUT);
+    const create = async () => ({ rawId: new ArrayBuffer(16), getClientExtensionResults: () => said });
+    Object.assign(navigator.credentials, { create });
+    expect(await createPasskey({ rpId: 'app.test' }, undefined)).toEqual(root);
+  },
+);
 
 it('derives one root from a buffer, a view and a plain array', async () => {
   const root = await answer(OUTPUT.buffer);

@@ -42,6 +42,7 @@ const HASHES: Record<number, string> = {
   45: 'd3563f8f6dac46bd',
   46: '4c82c4fa7b8580c7',
   47: '48dbde4431e4f600',
+  48: 'ee0cf07c5a21e974',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

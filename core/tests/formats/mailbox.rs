@@ -3,7 +3,7 @@
 use gossipstore_core::{
     mailbox::{
         AccessKey, Action, AnswerHash, Descriptor, FileId, FilesDigest, ListDigest, ListHead, ListItem, ListQuery,
-        Listed, Listing, LogOffer, PackId, PackName, Part, Request,
+        Listed, Listing, LogOffer, NewSummary, PackId, PackName, Part, Request,
     },
     membership::{LogDigest, Membership, OperationId, Secret},
 };
@@ -23,7 +23,7 @@ fn actions() -> [(&'static str, Action<'static>); 10] {
         parent: Some(PackId([2; 16])),
         key_pack: Some(PackId([5; 16])),
         replaces: vec![PackId([3; 16])],
-        summary: b"summary",
+        summary: NewSummary::of(b"summary"),
     };
     let bytes = b"sealed";
     let part = Part {

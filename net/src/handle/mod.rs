@@ -386,6 +386,12 @@ impl Handle {
         self.replica.with_relays(|relays| relays.set_token(token));
     }
 
+    /// Replaces the STUN and TURN servers for new connections, such as before their credentials
+    /// expire. That applies to all stores that share this one's connections.
+    pub fn set_ice_servers(&self, servers: Vec<crate::IceServer>) {
+        self.replica.with_relays(|relays| relays.set_ice_servers(servers));
+    }
+
     /// Returns the last event written here. Once this store is closed, one other opening of the
     /// same storage may continue from it as the same author; see
     /// [`Options::resume_from`](method@crate::Options::resume_from). `None` if nothing was

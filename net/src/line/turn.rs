@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use gossipstore_core::{mailbox::WAIT_TIME, membership::LOG_BYTES_MAX};
+use gossipstore_core::{
+    mailbox::{SUMMARY_BYTES_MAX, WAIT_TIME},
+    membership::LOG_BYTES_MAX,
+};
 
 use super::{
     Download, HttpClient, HttpError, Line,
@@ -14,8 +17,9 @@ use super::{
     queue::{Lane, Request},
 };
 
-/// The longest answer in bytes: a list with 32 summaries of the greatest length.
-const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The longest answer in bytes: a list in which a snapshot of the most authors stands beside the
+/// packs that it is going to replace.
+const ANSWER_BYTES_MAX: usize = 2 * SUMMARY_BYTES_MAX + 1024 * 1024;
 
 // The longest log fits an answer, and leaves room for the abridged list.
 const _: () = assert!(2 * LOG_BYTES_MAX < ANSWER_BYTES_MAX);

@@ -268,10 +268,10 @@ fn lane_of(action: &Action<'_>, answer_bytes: usize) -> (Lane, usize) {
         Action::Read { .. } => return (Lane::FileDownload, answer_bytes),
         Action::Write { bytes, .. } => return (Lane::FileUpload, bytes.len()),
         Action::Put(part) => {
-            let summary_bytes = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
+            let summary_bytes = part.listing.as_ref().map_or(0, |listing| listing.summary.bytes().len());
             (Lane::Write, part.bytes.len() + summary_bytes)
         }
-        Action::Prepare { listing, .. } => (Lane::Question, listing.summary.len()),
+        Action::Prepare { listing, .. } => (Lane::Question, listing.summary.bytes().len()),
         Action::Files { ids, .. } => (Lane::Question, size_of_val(&ids[..])),
         Action::List(_, Some(offer)) => (Lane::Question, size_of_val(&offer.ids[..]) + offer.operations.len()),
         _ => (Lane::Question, 0),

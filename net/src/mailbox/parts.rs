@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use gossipstore_core::{
-    mailbox::Action,
+    mailbox::{Action, Listed, Listing, NewSummary, PackId, Part},
     wire::{WireError, bytes::Reader},
 };
 
@@ -17,6 +17,58 @@ pub(super) const CHEAP_BYTES_MAX: usize = 2 * 1024;
 const TRIAL_BYTES: usize = 256;
 
 impl Client {
+    /// Uploads the next bytes of a pack. With its listing and its header, the pack is complete.
+    pub(super) async fn put(
+        &self,
+        id: PackId,
+        offset: u64,
+        bytes: &[u8],
+        last: Option<(Listing<'_>, &[u8])>,
+    ) -> Result<(), SyncError> {
+        let Some((mut listing, header)) = last else {
+            return self.put_parts(id, offset, bytes, None).await.map(drop);
+        };
+        if let NewSummary::Uploaded { id, .. } = listing.summary {
+            let stored = self.put_parts(id, 0, &[], None).await?;
+            let rest = header.get(stored as usize..).ok_or(SyncError::WrongLength)?;
+            self.put_parts(id, stored, rest, None).await?;
+        }
+        if self.visits().has_lost_packs {
+            listing.replaces.push(id);
+        }
+        self.put_parts(id, offset, bytes, Some(&listing)).await?;
+        let listed = Listed {
+            id,
+            parent: listing.parent,
+            length: offset + bytes.len() as u64,
+            summary: header,
+            // Only a key pack names no key pack.
+            pack: (listing.key_pack.is_none() && offset == 0).then_some(bytes),
+        };
+        self.update_known_list(|known| known.push(&listed, &listing.replaces));
+        Ok(())
+    }
+
+    /// Returns how many bytes the relay has under this id.
+    async fn put_parts(
+        &self,
+        id: PackId,
+        offset: u64,
+        bytes: &[u8],
+        listing: Option<&Listing<'_>>,
+    ) -> Result<u64, SyncError> {
+        let action = |at, bytes, is_last| {
+            Action::Put(Part {
+                id,
+                offset: offset + at,
+                listing: listing.filter(|_| is_last).cloned(),
+                bytes,
+            })
+        };
+        let tail = listing.map_or(0, |listing| listing.summary.bytes().len());
+        read_stored(&self.upload_parts(bytes, tail, &action).await?)
+    }
+
     /// Uploads bytes, and returns the last answer. `action` builds a request from an offset in
     /// `bytes`, the slice at that offset, and whether it is the last. `tail` is the length of
     /// further data that `action` adds to the last request.

@@ -67,8 +67,6 @@ pub(super) enum SyncError {
     TooLong(HttpError),
     /// Another source is sending the data that this visit needs. The status shows no error.
     Postponed,
-    /// The vector of the store is too long for a mailbox.
-    TooManyAuthors,
     /// The recording of a pack has found a lost value. The mailbox is searched for it first.
     ValueLost,
     Storage(StorageError),
@@ -128,7 +126,7 @@ impl SyncError {
     /// Returns whether an upload that has failed with this error can be continued later. The relay
     /// deletes an upload that it has no room for.
     pub(super) fn is_resumable(&self) -> bool {
-        !(matches!(self, Self::Spool | Self::TooManyAuthors) || self.is_full() || self.is_id_taken())
+        !(matches!(self, Self::Spool) || self.is_full() || self.is_id_taken())
     }
 
     fn has_status(&self, status: u16) -> bool {
@@ -172,7 +170,6 @@ impl fmt::Display for SyncError {
             Self::Refused(error) => write!(f, "the copy cannot be merged: {error}"),
             Self::TooLong(error) => write!(f, "only short requests pass, so let any proxy take 2 MiB: {}", printable(&error.reason)),
             Self::Postponed => f.write_str("a member or another mailbox is sending the same data"),
-            Self::TooManyAuthors => f.write_str("the store has too many authors for a copy"),
             Self::ValueLost => f.write_str("the storage has lost a value"),
             Self::Storage(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),

@@ -6,7 +6,7 @@ use gossipstore_core::{
     budget::Budget,
     files::CHUNK_BYTES,
     id::MemberId,
-    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Retirement, Sealed, Spooled, Upload},
+    mailbox::{Action, Listing, NewSummary, PackId, Packs, Part, Retirement, Sealed, Spooled, Upload},
     pack::{Recorded, Recorder},
     replica::{Input, Replica, ValueState},
     roster::Roster,
@@ -242,9 +242,9 @@ impl Client {
             parent: None,
             key_pack: None,
             replaces: rotation.replaces.clone(),
-            summary: &header,
+            summary: NewSummary::of(&header),
         };
-        self.put(rotation.id(), 0, &bytes, Some(listing)).await?;
+        self.put(rotation.id(), 0, &bytes, Some((listing, &header))).await?;
         packs.on_rotated(rotation, &mut self.visits().keyring);
         packs.choose_key(&log, seconds);
         Ok(())
@@ -426,7 +426,7 @@ impl Client {
         if self.visits().has_failed_upload[0] && bytes.len() > CHEAP_BYTES_MAX {
             self.prepare(packs, &upload, &recorded, is_merge).await?;
         }
-        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded, is_merge)?;
+        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded, is_merge);
         // Members often add packs just after an invitation, and so keep those that its snapshot
         // was to replace. It is then listed beside them, and a short pack replaces them later.
         let must_stay = is_merge && packs.has_retired_packs() && recorded_bytes > CHEAP_BYTES_MAX as u64;
@@ -437,7 +437,8 @@ impl Client {
         }
         let put = async |upload: &Upload| {
             let listing = listing(upload, key_pack, &sealed.header);
-            self.put(upload.id, offset, bytes, Some(listing)).await
+            self.put(upload.id, offset, bytes, Some((listing, &sealed.header)))
+                .await
         };
         match put(&upload).await {
             Err(error) if error.is_conflict() && must_stay => {
@@ -458,7 +459,7 @@ impl Client {
         is_merge: bool,
     ) -> Result<u64, SyncError> {
         let mut upload = upload.clone();
-        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded.clone(), is_merge)?;
+        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded.clone(), is_merge);
         let action = Action::Prepare {
             id: upload.id,
             length: recorded.root.length,
@@ -468,13 +469,7 @@ impl Client {
     }
 
     /// Signs a pack for the latest list. Also returns its key pack.
-    fn seal(
-        &self,
-        packs: &Packs,
-        upload: &mut Upload,
-        recorded: Recorded,
-        is_merge: bool,
-    ) -> Result<(Sealed, Option<PackId>), SyncError> {
+    fn seal(&self, packs: &Packs, upload: &mut Upload, recorded: Recorded, is_merge: bool) -> (Sealed, Option<PackId>) {
         // Packs may have been added during a merge.
         let latest = self
             .visits()
@@ -489,7 +484,7 @@ impl Client {
             .store
             .read_roster(|roster, _| upload.seal(recorded, roster.keys(), roster.log().store()));
         let key_pack = latest.key_pack_of(upload).or(packs.key_pack_of(upload));
-        Ok((sealed.ok_or(SyncError::TooManyAuthors)?, key_pack))
+        (sealed, key_pack)
     }
 
     /// Waits until the calls of other tabs whose writes may be in the pack are durable. After a
@@ -504,45 +499,6 @@ impl Client {
         Ok(self.store.until_stored(is_ungated).await?)
     }
 
-    /// Uploads the next bytes of a pack. With its listing, the pack is complete.
-    async fn put(
-        &self,
-        id: PackId,
-        offset: u64,
-        bytes: &[u8],
-        mut listing: Option<Listing<'_>>,
-    ) -> Result<(), SyncError> {
-        if let Some(listing) = listing.as_mut().filter(|_| self.visits().has_lost_packs) {
-            listing.replaces.push(id);
-        }
-        let action = |at, bytes, is_last| {
-            Action::Put(Part {
-                id,
-                offset: offset + at,
-                listing: listing.clone().filter(|_| is_last),
-                bytes,
-            })
-        };
-        self.upload_parts(
-            bytes,
-            listing.as_ref().map_or(0, |listing| listing.summary.len()),
-            &action,
-        )
-        .await?;
-        if let Some(listing) = &listing {
-            let listed = Listed {
-                id,
-                parent: listing.parent,
-                length: offset + bytes.len() as u64,
-                summary: listing.summary,
-                // Only a key pack names no key pack.
-                pack: (listing.key_pack.is_none() && offset == 0).then_some(bytes),
-            };
-            self.update_known_list(|known| known.push(&listed, &listing.replaces));
-        }
-        Ok(())
-    }
-
     /// Returns the request that uploads all missing events, if they fit one.
     pub(super) fn last_request(&self, packs: &Packs) -> Option<Vec<u8>> {
         [REPEATED_BYTES_MAX, 0].into_iter().find_map(|repeated_max| {
@@ -550,6 +506,10 @@ impl Client {
             let (upload, sealed, bytes) = self
                 .store
                 .read_with_roster(|replica, roster, now| record_last(packs, id, repeated_max, replica, roster, now))?;
+            // A long header needs requests of its own.
+            if sealed.header.len() > LAST_REQUEST_BYTES_MAX {
+                return None;
+            }
             let request = self.encode(Action::Put(Part {
                 id: upload.id,
                 offset: 0,
@@ -587,7 +547,7 @@ fn record_last(
     upload.count_lost_values(replica.store());
     let mut recorder = upload.record(replica);
     let recorded = record_at_once(&mut recorder, replica)?;
-    let sealed = upload.seal(recorded, roster.keys(), roster.log().store())?;
+    let sealed = upload.seal(recorded, roster.keys(), roster.log().store());
     Some((upload, sealed, recorder.take()))
 }
 
@@ -609,6 +569,6 @@ fn listing<'a>(upload: &Upload, key_pack: Option<PackId>, summary: &'a [u8]) -> 
         parent: upload.parent,
         key_pack,
         replaces: upload.replaces.clone(),
-        summary,
+        summary: NewSummary::of(summary),
     }
 }

@@ -127,6 +127,11 @@ impl RelayView {
         }
     }
 
+    /// See [`Handle::set_ice_servers`](crate::Handle::set_ice_servers).
+    pub(crate) fn set_ice_servers(&mut self, servers: Vec<crate::IceServer>) {
+        self.update_settings(|settings| settings.ice = Some(servers.into()));
+    }
+
     /// Returns whether requests have to wait for the application's first token.
     pub(crate) fn is_awaiting_token(&self) -> bool {
         !self.settings.is_online() && self.sockets.iter().any(|socket| socket.error.is_none())

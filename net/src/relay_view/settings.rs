@@ -1,6 +1,8 @@
 //! How a store wants to use the network.
 
-use crate::options::Token;
+use std::sync::Arc;
+
+use crate::options::{IceServer, Token};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Settings {
@@ -10,6 +12,8 @@ pub(crate) struct Settings {
     /// See [`Options::is_log_only`](crate::Options::is_log_only).
     pub(crate) is_log_only: bool,
     pub(crate) token: Option<Token>,
+    /// See [`Handle::set_ice_servers`](crate::Handle::set_ice_servers).
+    pub(crate) ice: Option<Arc<[IceServer]>>,
     /// How often a caller has reported a change of the network.
     pub(crate) network_changes: u64,
 }

@@ -110,6 +110,10 @@ impl State {
             arrived: self.has_arrived(),
             synced_at: record.synced_at.map(|at| at.0),
             outdated: self.roster.log().needs_newer_version(),
+            near_limit: match self.replica.vector().len() > self.replica.config().authors_max / 2 {
+                true => Some("authors"),
+                false => self.roster.log().is_half_full_of_notes().then_some("stores"),
+            },
             tab: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),

@@ -45,6 +45,11 @@ pub struct Status {
     /// that the store needs a newer version. In the last case nothing syncs, and writes stay on the
     /// device. Ask the user to reload.
     pub outdated: bool,
+    /// Set from half of a limit on that the store can only grow towards: the `authors` of any
+    /// store, or the `stores` in the list of an account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "'authors' | 'stores'"))]
+    pub near_limit: Option<&'static str>,
     /// Set during a first sync or a long catch-up, also after a reload without a network. The store
     /// then shows an earlier state: whole transactions, each with all that came before it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -84,6 +84,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
         synced_at: Some(5),
         confirmation: None,
         outdated: false,
+        near_limit: None,
         access: Access::Admin,
         invitation_refused: None,
         writes_rejected: false,

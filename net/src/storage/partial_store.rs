@@ -115,6 +115,7 @@ impl PartialStore {
             arrived: self.has_arrived || self.relays.is_empty(),
             synced_at: self.synced_at.map(|at| at.0),
             outdated: false,
+            near_limit: None,
             tab: TabRole::Leader,
             access: self.access,
             invitation_refused: None,

@@ -6,6 +6,7 @@
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
 mod accounts;
+mod ages;
 mod cell;
 mod dead_data;
 mod device;

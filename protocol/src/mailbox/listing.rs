@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{PACKS_MAX, PackId, SUMMARY_BYTES_MAX};
+use super::{PACKS_MAX, PART_BYTES_MAX, PackId, SUMMARY_BYTES_MAX};
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
 /// Adds a complete pack to the list and removes others, in one step.
@@ -17,7 +17,51 @@ pub struct Listing<'a> {
     /// list adds the id of the new pack itself. Relays that know no damage ignore that.
     pub replaces: Vec<PackId>,
     /// Members read this before they request the pack.
-    pub summary: &'a [u8],
+    pub summary: NewSummary<'a>,
+}
+
+/// The summary of a new pack, as its listing has it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NewSummary<'a> {
+    /// Its bytes, which fit one part.
+    Included(&'a [u8]),
+    /// It is longer, and goes first in parts of its own, like an unfinished pack.
+    Uploaded {
+        /// The id of that upload: a hash of the summary, so another summary never continues it.
+        id: PackId,
+        /// In bytes.
+        length: usize,
+    },
+}
+
+impl<'a> NewSummary<'a> {
+    /// Returns the form that a summary has by its length.
+    pub fn of(summary: &'a [u8]) -> Self {
+        if summary.len() <= PART_BYTES_MAX {
+            return Self::Included(summary);
+        }
+        let hash = blake3::hash(summary);
+        Self::Uploaded {
+            id: PackId(core::array::from_fn(|at| hash.as_bytes()[at])),
+            length: summary.len(),
+        }
+    }
+
+    /// Returns the length of the summary in bytes.
+    pub fn length(self) -> usize {
+        match self {
+            Self::Included(bytes) => bytes.len(),
+            Self::Uploaded { length, .. } => length,
+        }
+    }
+
+    /// Returns the bytes that the listing has for it: the summary, or the id of its upload.
+    pub fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Included(bytes) => bytes,
+            Self::Uploaded { id, .. } => &id.0,
+        }
+    }
 }
 
 impl<'a> Listing<'a> {
@@ -26,8 +70,8 @@ impl<'a> Listing<'a> {
         out.put(&self.key_pack.unwrap_or(PackId::NONE).0);
         out.varint(self.replaces.len() as u64);
         self.replaces.iter().for_each(|id| out.put(&id.0));
-        out.varint(self.summary.len() as u64);
-        out.put(self.summary);
+        out.varint(self.summary.length() as u64);
+        out.put(self.summary.bytes());
     }
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
@@ -38,7 +82,13 @@ impl<'a> Listing<'a> {
             .map(|_| PackId::read_required(reader))
             .collect::<Result<_, _>>()?;
         let length = reader.length("summary", SUMMARY_BYTES_MAX)?;
-        let summary = reader.take(length)?;
+        let summary = match length {
+            ..=PART_BYTES_MAX => NewSummary::Included(reader.take(length)?),
+            _ => NewSummary::Uploaded {
+                id: PackId::read_required(reader)?,
+                length,
+            },
+        };
         Ok(Self {
             parent,
             key_pack,

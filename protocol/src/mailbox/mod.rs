@@ -20,7 +20,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 pub use self::answer::{AnswerHash, ListItem, Listed, read_list};
 pub use self::descriptor::Descriptor;
 pub use self::list_query::{ABRIDGED_BYTES, ListQuery, PackName};
-pub use self::listing::Listing;
+pub use self::listing::{Listing, NewSummary};
 pub use self::wait::{Hints, SOCKET_WAIT_TIME, WAIT_PROTOCOL, WAIT_TIME, WATCHES_MAX, Wait, Watch};
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
@@ -68,11 +68,14 @@ pub const GAP_BYTES_MIN: u64 = 64 * 1024;
 /// The most files in one [`Action::Files`]. The request then stays below 1 MiB.
 pub const NAMED_FILES_MAX: usize = 60_000;
 
-/// The most bytes of a summary: about 50,000 authors.
-pub const SUMMARY_BYTES_MAX: usize = 1024 * 1024;
+/// The most authors of a store. At 19 bytes each, a session transfers them in a few seconds.
+pub const AUTHORS_MAX: usize = 1_000_000;
 
-/// The most bytes of a request: a part, a summary and their headers.
-pub const REQUEST_BYTES_MAX: usize = PART_BYTES_MAX + SUMMARY_BYTES_MAX + 16 * 1024;
+/// The most bytes of a summary: the id and the longest count of each author, and its other fields.
+pub const SUMMARY_BYTES_MAX: usize = AUTHORS_MAX * (16 + 8) + 64 * 1024;
+
+/// The most bytes of a request: a part, an included summary and their headers.
+pub const REQUEST_BYTES_MAX: usize = 2 * PART_BYTES_MAX + 16 * 1024;
 
 /// The key that names the mailbox of one store at one relay. Everybody with an invitation can
 /// derive it, and it is different at each relay.

@@ -33,7 +33,7 @@ fn requests_round_trip() {
         parent: Some(PackId([2; 16])),
         key_pack: Some(PackId([5; 16])),
         replaces: vec![PackId([3; 16]), PackId([4; 16])],
-        summary: b"summary",
+        summary: NewSummary::of(b"summary"),
     };
     let snapshot = Listing {
         parent: None,

@@ -410,7 +410,7 @@ impl Edit<'_> {
 }
 
 /// Returns the length of a note's statement.
-fn note_bytes(note: &[u8]) -> usize {
+pub(super) fn note_bytes(note: &[u8]) -> usize {
     note.len() + 20
 }
 

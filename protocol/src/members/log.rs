@@ -378,6 +378,12 @@ impl Log {
         before.is_account() && generation(self) != generation(before)
     }
 
+    /// Returns whether the notes take over half of their room.
+    pub fn is_half_full_of_notes(&self) -> bool {
+        self.is_account()
+            && self.notes().map(super::edit::note_bytes).sum::<usize>() > super::limits::NOTES_BYTES_MAX / 2
+    }
+
     /// Returns whether [`Self::notes`] has a note.
     pub fn has_note(&self, note: &[u8]) -> bool {
         self.table

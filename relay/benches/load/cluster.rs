@@ -8,7 +8,7 @@ use std::{
 
 use futures::future::join_all;
 use gossipstore_core::{
-    mailbox::{AccessKey, Action, ListQuery, Listing, LogOffer, PackId, PackName, Part, Request},
+    mailbox::{AccessKey, Action, ListQuery, Listing, LogOffer, NewSummary, PackId, PackName, Part, Request},
     membership::Keys,
 };
 use gossipstore_net::{
@@ -379,7 +379,7 @@ impl Probe {
             parent: None,
             key_pack: None,
             replaces,
-            summary,
+            summary: NewSummary::of(summary),
         };
         let part = Part {
             id: PackId(self.newest.to_be_bytes()),

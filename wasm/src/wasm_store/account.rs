@@ -77,8 +77,6 @@ struct AccountList {
 struct AccountEntry {
     slot: String,
     id: String,
-    /// The id of the person's member there.
-    me: String,
     name: String,
     is_exposed: bool,
     membership: String,
@@ -119,6 +117,12 @@ pub fn read_root(root: &[u8], random: &[u8], salt: &str) -> Result<JsValue, Fail
 #[wasm_bindgen(js_name = isInvitationTo)]
 pub fn is_invitation_to(membership: &str, invitation: &str) -> Result<bool, Failure> {
     Ok(membership_of(membership)?.matches(&Invitation::decode(invitation)?))
+}
+
+/// Returns the id of the member of a membership. That derives its keys, so a list leaves it out.
+#[wasm_bindgen(js_name = memberOf)]
+pub fn member_of(membership: &str) -> Result<String, Failure> {
+    Ok(MemberId::of(&membership_of(membership)?.keys().identity()).to_string())
 }
 
 #[wasm_bindgen]
@@ -238,7 +242,6 @@ fn entry_of(store: AccountStore) -> AccountEntry {
     AccountEntry {
         slot: store.slot.to_string(),
         id: store.membership.store.to_string(),
-        me: MemberId::of(&store.membership.keys().identity()).to_string(),
         name: store.name,
         is_exposed: store.is_exposed,
         membership: store.membership.to_text(),

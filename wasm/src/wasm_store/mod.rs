@@ -337,6 +337,16 @@ impl WasmStore {
         self.handle().map(|handle| handle.set_token(Err(problem)))
     }
 
+    /// Replaces the STUN and TURN servers for new connections.
+    #[wasm_bindgen(js_name = setIceServers)]
+    pub fn set_ice_servers(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "readonly IceServerOptions[]")] servers: JsValue,
+    ) -> Result<(), Failure> {
+        let servers = crate::options::ice_servers(convert::from_js(servers)?);
+        self.handle().map(|handle| handle.set_ice_servers(servers))
+    }
+
     /// Links this store with another one of this page, for tests. Returns a function that separates
     /// them.
     #[wasm_bindgen(unchecked_return_type = "() => void")]

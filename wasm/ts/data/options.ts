@@ -1,8 +1,10 @@
 /** The options with which a store is opened, and their checks. */
+
 import { bytesOf, classOf } from '../basics/built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../basics/check.js';
 import { checkLimits } from '../basics/lru/limits.js';
 import { locateWasm, type WasmSource } from '../basics/platform/wasm-source.js';
+import { type CheckedIceServer, checkIceOption, type IceProvider, type IceServer } from './ice.js';
 import { areSameRelays } from './relay-set.js';
 import { ACCOUNT_PREFIX } from './values/account-names.js';
 import { isLabel, LABEL_BYTES_MAX } from './values/label.js';
@@ -50,8 +52,11 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    * behind routers to find a direct path. Default: the STUN servers of the relays, so that no third
    * party learns which members connect. With an empty list, only browsers in one local network
    * connect directly; elsewhere the data goes through the relay.
+   *
+   * For credentials that expire, pass a function, in every tab. It is called when the store opens
+   * and every ten minutes. Stores that share a connection use the latest answer.
    */
-  ice?: readonly IceServer[] | undefined;
+  ice?: readonly IceServer[] | IceProvider | undefined;
   /**
    * The secret of a member, 32 random bytes, for applications with their own login. All devices
    * that pass it are one member. `open` opens its store of that name, also offline, so each name is
@@ -175,18 +180,6 @@ export const OPEN_OPTIONS = [
 /** The length of a member's secret. */
 const SECRET_BYTES = 32;
 
-export interface IceServer {
-  /**
-   * The server's address, such as `stun:stun.example.org:3478`. For `turn:` there may be several
-   * addresses of one server.
-   */
-  urls: string | readonly string[];
-  /** The user name, which `turn:` requires. */
-  username?: string | undefined;
-  /** The password, which `turn:` requires. */
-  credential?: string | undefined;
-}
-
 export interface CheckedOptions extends EngineSettings {
   readonly schema: Schema | undefined;
   readonly account: StoreOpener | undefined;
@@ -220,6 +213,7 @@ interface EngineSettings {
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;
+  readonly iceProvider: IceProvider | undefined;
   readonly storage: StorageOption;
   readonly cache: CacheOptions | undefined;
   /** In bytes; infinite for `'all'`. */
@@ -227,12 +221,6 @@ interface EngineSettings {
   readonly mailbox: boolean | undefined;
   readonly token: TokenProvider | undefined;
   readonly connection: OpenOptions['connection'];
-}
-
-export interface CheckedIceServer {
-  readonly urls: readonly string[];
-  readonly username?: string | undefined;
-  readonly credential?: string | undefined;
 }
 
 /** Checks the types and names of the options. The engine checks the format of relay addresses. */
@@ -286,7 +274,6 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     throw invalidOptions('open', '`connection` must be `shared` or `own`');
   }
   locateWasm('open', wasm);
-  if (ice !== undefined && !Array.isArray(ice)) throw invalidOptions('open', '`ice` is not an array of servers');
   return {
     name: checked,
     schema: checkSchema(options?.schema),
@@ -295,7 +282,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     memberName: checkLabel('open', 'memberName', memberName),
     relays: relays && [...relays],
     storage: typeof storage === 'string' ? storage : { directory: storage.directory },
-    ice: ice?.map(checkIce),
+    ...checkIceOption(ice),
     cache: cache === undefined ? undefined : checkCache(cache),
     files: files === undefined ? undefined : checkFiles(files),
     mailbox,
@@ -309,29 +296,6 @@ export function checkLabel(method: string, name: string, label: unknown): string
   const text = checkText(method, name, label);
   if (text === undefined || isLabel(text)) return text;
   throw invalidOptions(method, `\`${name}\` may have up to ${LABEL_BYTES_MAX} bytes of UTF-8; shorten it`);
-}
-
-/**
- * Checks an ICE server now, because a browser would reject it only when the first peer is found.
- * Like browsers, it ignores properties that it does not know, which some providers add:
- * `credentialType`, or `url` beside `urls`. If `urls` is missing, an unknown property is probably a
- * misspelt name and is an error.
- */
-function checkIce(server: IceServer): CheckedIceServer {
-  const { urls, username, credential } = server?.urls
-    ? server
-    : checkOptions('open, `ice`', server, ['urls', 'username', 'credential']);
-  const urlList = typeof urls === 'string' ? [urls] : urls;
-  if (!Array.isArray(urlList) || urlList.length === 0) throw invalidOptions('open, `ice`', '`urls` names no server');
-  for (const url of urlList) {
-    if (typeof url !== 'string' || !/^(stun|turn)s?:[^/]/.test(url)) {
-      throw invalidOptions('open, `ice`', `\`${String(url)}\` is not an address such as stun:stun.example.org:3478`);
-    }
-    if (url.startsWith('turn') && (typeof username !== 'string' || typeof credential !== 'string')) {
-      throw invalidOptions('open, `ice`', `${url} needs \`username\` and \`credential\``);
-    }
-  }
-  return { urls: [...urlList], username, credential };
 }
 
 function checkAccount(account: AccountOption | undefined): StoreOpener | undefined {

@@ -5,7 +5,7 @@ use alloc::{sync::Arc, vec::Vec};
 use crate::{
     causality::VersionVector,
     mailbox::{
-        PackId, SUMMARY_BYTES_MAX,
+        PackId,
         header::{Contents, Header, PackBytes},
         key_pack::PackKey,
         summary::{Counts, Summary},
@@ -68,8 +68,8 @@ impl Upload {
         self.lost_values = self.lost_values.max(missing.len() as u64);
     }
 
-    /// Signs the recorded pack. `None` if the header would be too long for a mailbox.
-    pub fn seal(&self, recorded: Recorded, keys: &Keys, store: Identity) -> Option<Sealed> {
+    /// Signs the recorded pack.
+    pub fn seal(&self, recorded: Recorded, keys: &Keys, store: Identity) -> Sealed {
         let Recorded {
             mut vector,
             root,
@@ -97,12 +97,12 @@ impl Upload {
             contents: Contents::Events(&summary.seal(&self.key, self.id)),
         }
         .sign(self.id, self.parent, keys, store);
-        (header.len() <= SUMMARY_BYTES_MAX).then_some(Sealed {
+        Sealed {
             vector,
             header,
             root,
             text_length,
             signer: keys.identity(),
-        })
+        }
     }
 }

@@ -226,9 +226,7 @@ impl Member {
             .flatten()
             .next();
         let roster = &OWNER.0;
-        let sealed = upload
-            .seal(recorded.unwrap(), roster.keys(), roster.log().store())
-            .unwrap();
+        let sealed = upload.seal(recorded.unwrap(), roster.keys(), roster.log().store());
         (sealed, recorder.take())
     }
 

@@ -45,7 +45,7 @@ fn sizes_seen_by_reader(after_batch: fn(&mut Driver, usize)) -> Vec<usize> {
         assert_eq!(step(&writer), None, "the recorder has caught up with the import");
     }
     let recorded = std::iter::repeat_with(|| step(&writer)).flatten().next().unwrap();
-    let sealed = upload.seal(recorded, OWNER.0.keys(), OWNER.0.log().store()).unwrap();
+    let sealed = upload.seal(recorded, OWNER.0.keys(), OWNER.0.log().store());
     assert!(relay.put(&upload, &sealed, recorder.take()));
 
     let mut reader = Member::new(2);

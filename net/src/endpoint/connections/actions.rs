@@ -13,6 +13,7 @@ use super::{Connections, SharedEvent};
 use crate::{
     discovery::{relays::RelayAction, requests::Request},
     link::liveness::LivenessAction,
+    options::IceServer,
     transport::{
         address,
         dial_error::{explain_attempt, explain_dial, explain_transport},
@@ -69,8 +70,22 @@ impl Connections {
         }
     }
 
+    pub(in crate::endpoint) fn set_ice_servers(&mut self, servers: &[IceServer], now: Timestamp) {
+        if self.ice.as_deref() != Some(servers) {
+            self.ice = Some(servers.into());
+            self.update_ice_servers();
+            self.upgrades.retry_now(now);
+            self.is_dirty = true;
+        }
+    }
+
     fn update_ice_servers(&mut self) {
-        let servers = self.ice.clone().unwrap_or_else(|| self.relays.stun_servers());
+        // A server without a URL stands for those that the application has yet to name.
+        let named = self
+            .ice
+            .clone()
+            .filter(|servers| servers.iter().all(|server| !server.urls.is_empty()));
+        let servers = named.unwrap_or_else(|| self.relays.stun_servers());
         direct::set_ice_servers(&mut self.swarm.behaviour_mut().direct, servers);
     }
 

@@ -157,6 +157,9 @@ impl Driver {
         {
             connections.set_token(token, now);
         }
+        if let Some(servers) = &self.settings.ice {
+            connections.set_ice_servers(servers, now);
+        }
         if self.settings.network_changes != before.network_changes {
             connections.on_network_changed(now);
             self.members.retry_now(now);

@@ -14,8 +14,8 @@ use gossipstore_core::{
     causality::VersionVector,
     id::AuthorId,
     mailbox::{
-        Action, AnswerHash, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Wait,
-        read_list,
+        Action, AnswerHash, Keyring, ListHead, ListQuery, Listing, LogOffer, NewSummary, PackId, Packs, Part, Request,
+        Wait, read_list,
     },
     membership::{Membership, Names, PublicKey},
     pack::Export,
@@ -319,7 +319,7 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
         (recorded.unwrap(), recorder.take())
     });
     recorded.vector = claimed;
-    let header = upload.seal(recorded, roster.keys(), log.store()).unwrap().header;
+    let header = upload.seal(recorded, roster.keys(), log.store()).header;
     let bytes = if is_sealed { bytes } else { vec![3; bytes.len()] };
     request(relay, &owner, put_whole(upload.id, &bytes, &header))
         .await
@@ -332,7 +332,7 @@ pub(super) fn put_whole<'a>(id: PackId, bytes: &'a [u8], summary: &'a [u8]) -> A
         parent: None,
         key_pack: None,
         replaces: Vec::new(),
-        summary,
+        summary: NewSummary::of(summary),
     });
     Action::Put(Part {
         id,

@@ -3,7 +3,7 @@
 use gossipstore_core::{
     disk::{BODIES_END, PAGES_END},
     id::MemberId,
-    mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
+    mailbox::{Action, Keyring, Listing, NewSummary, PackId, Packs, Part},
     membership::{Body, Draft, Enrollment, Log, OperationId, POLICY_BYTES_MAX, Statement, Table, Value},
     replica::{Config, Write},
     testing::{Driver, noise},
@@ -131,7 +131,7 @@ impl World {
             parent: None,
             key_pack: None,
             replaces: Vec::new(),
-            summary: &header,
+            summary: NewSummary::of(&header),
         };
         let part = Part {
             id,

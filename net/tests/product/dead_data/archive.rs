@@ -40,7 +40,7 @@ impl Archive {
             pack.bytes.resize(range.end.max(pack.bytes.len()), 0);
             pack.bytes[range].copy_from_slice(part.bytes);
             let listing = part.listing?;
-            (pack.id, pack.parent, pack.header) = (part.id.0, listing.parent, listing.summary.into());
+            (pack.id, pack.parent, pack.header) = (part.id.0, listing.parent, listing.summary.bytes().into());
             None
         }));
         archive

@@ -8,7 +8,7 @@ use gossipstore_core::{
     budget::Budget,
     causality::{Event, Kind, Op, Txn},
     id::{AuthorId, MemberId, Peer},
-    mailbox::{Action, KeyId, Keyring, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
+    mailbox::{Action, KeyId, Keyring, ListQuery, Listing, LogOffer, NewSummary, PackId, Packs, Part, Request, Upload},
     membership::{
         Body, Credential, DecryptionKeys, Draft, Enrollment, Identity, Keys, Log, Operation, Role, Secret, SigningKey,
         Statement, Table, Ticket, Value, read_operations,
@@ -517,7 +517,7 @@ impl World {
                     parent: None,
                     key_pack: None,
                     replaces: std::mem::take(&mut replaces),
-                    summary: &pack.header,
+                    summary: NewSummary::of(&pack.header),
                 }),
                 bytes: &pack.bytes,
             };
@@ -560,6 +560,6 @@ pub fn record_pack(upload: &Upload, driver: &Driver, keys: &Keys, owner: Identit
     let recorded = std::iter::repeat_with(|| recorder.step(store, &mut Budget::unlimited()))
         .flatten()
         .next();
-    let sealed = upload.seal(recorded.unwrap(), keys, owner).unwrap();
+    let sealed = upload.seal(recorded.unwrap(), keys, owner);
     (recorder.take(), sealed.header)
 }

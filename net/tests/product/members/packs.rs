@@ -83,7 +83,7 @@ impl World {
         let contents = Contents::Keys(self.devices[at].known.clone());
         let mut pack = SentPack {
             parent: listing.parent,
-            ..SentPack::new(part.id, bytes.clone(), listing.summary.into(), contents)
+            ..SentPack::new(part.id, bytes.clone(), listing.summary.bytes().into(), contents)
         };
         let mut keyring = Keyring::default();
         if keyring.next_to_read(&[pack.listed()]).is_some() {

@@ -2,12 +2,12 @@
 
 use std::{collections::HashSet, mem};
 
-use gossipstore_relay_protocol::mailbox::{Listing, PACKS_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{Listing, NewSummary, PACKS_MAX, PackId, Part};
 
 use super::{INLINE_BYTES_MAX, Mailbox};
 use crate::mailboxes::{
     blob::{self, in_blocks},
-    index::{Pack, Piece},
+    index::{Blob, Pack, Piece},
     journal::Cause,
     quota::Growth,
     refusal::Refusal,
@@ -72,7 +72,8 @@ impl Mailbox {
     ) -> Result<u64, Refusal> {
         if let Some(pack) = self.pack(part.id) {
             if let Some(listing) = &part.listing
-                && (pack.is_damaged() || self.blobs.read(&pack.summary)?.ok().as_deref() != Some(listing.summary))
+                && (pack.is_damaged()
+                    || self.blobs.read(&pack.summary)?.ok().as_deref().map(NewSummary::of) != Some(listing.summary))
             {
                 // Otherwise the client would use the hash of an unlisted header for its next pack.
                 return Err(Refusal::IdTaken);
@@ -90,6 +91,16 @@ impl Mailbox {
             None => HashSet::new(),
         };
         blob::check_gap(&data, part.offset, part.bytes)?;
+        let summary = part
+            .listing
+            .as_ref()
+            .map_or(NewSummary::Included(&[]), |listing| listing.summary);
+        if let NewSummary::Uploaded { id, length } = summary {
+            let upload = self.upload(id);
+            if id == part.id || [blob::intact_length(upload), blob::length(upload)] != [length as u64; 2] {
+                return Err(Refusal::Conflict("the new pack's summary is not uploaded"));
+            }
+        }
         if let Err(refusal) = admit(self.growth(part, blob::length(&data), &replaced)) {
             return Err(self.release_uploads(part, refusal));
         }
@@ -107,7 +118,10 @@ impl Mailbox {
                 .flat_map(|id| id.0)
                 .collect(),
             data,
-            summary: self.store(part.listing.as_ref().map_or(&[], |listing| listing.summary))?,
+            summary: match summary {
+                NewSummary::Included(bytes) => self.store(bytes)?,
+                NewSummary::Uploaded { id, .. } => self.take_upload(id),
+            },
             modified: self.now,
             ..Pack::default()
         };
@@ -145,6 +159,12 @@ impl Mailbox {
     fn upload(&self, id: PackId) -> &[Piece] {
         let upload = self.index.uploads.iter().find(|upload| upload.id == id.0);
         upload.map_or(&[], |upload| &upload.data)
+    }
+
+    /// Ends an unfinished upload, and returns its bytes.
+    fn take_upload(&mut self, id: PackId) -> Blob {
+        let mut taken = self.change().uploads.extract_if(.., |upload| upload.id == id.0);
+        taken.next().map_or_default(|upload| upload.data)
     }
 
     /// Frees room after a part was refused for lack of it, and returns the refusal to send.
@@ -216,14 +236,19 @@ impl Mailbox {
     /// Returns the bytes that a part adds to the mailbox, of which `stored` bytes are there
     /// already.
     fn growth(&self, part: &Part<'_>, stored: u64, replaced: &HashSet<PackId>) -> Growth {
-        let summary = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
+        let summary = part.listing.as_ref().map(|listing| listing.summary);
+        let stored_summary = match summary {
+            Some(NewSummary::Uploaded { id, .. }) => blob::length(self.upload(id)),
+            _ => 0,
+        };
         let end = part.offset.saturating_add(part.bytes.len() as u64);
         // No disk has more, and the sums below cannot overflow.
-        let size = in_blocks(end.max(stored).min(1 << 60) + summary as u64);
+        let size = in_blocks(end.max(stored).min(1 << 60) + summary.map_or(0, NewSummary::length) as u64);
         let sum = |packs: &[Pack], counts: &dyn Fn(PackId) -> bool| -> u64 {
             packs.iter().filter(|pack| counts(pack.pack_id())).map(Pack::size).sum()
         };
-        let (packs, added) = (&self.index.packs, size - in_blocks(stored));
+        let packs = &self.index.packs;
+        let added = size.saturating_sub(in_blocks(stored) + in_blocks(stored_summary));
         // A merged pack is uploaded while the packs that it replaces are still listed. If both
         // counted together, a full mailbox could never shrink. So before the last part, only the
         // uploads count towards the mailbox's limit. The subject may exceed its quota by the size

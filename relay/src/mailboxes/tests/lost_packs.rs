@@ -2,8 +2,8 @@
 
 use std::{fs, path::PathBuf};
 
-use gossipstore_core::mailbox::{AnswerHash, ListHead, ListItem, ListQuery, Listing, read_list};
-use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PackId, Part};
+use gossipstore_core::mailbox::{AnswerHash, ListHead, ListItem, ListQuery, Listing, NewSummary, read_list};
+use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PART_BYTES_MAX, PackId, Part};
 
 use super::{Fixture, IDS, requests::Owner};
 use crate::{
@@ -60,7 +60,7 @@ impl Store {
             parent: (parent > 0).then_some(PackId([parent; 16])),
             key_pack: None,
             replaces: replaces.iter().map(|id| PackId([*id; 16])).collect(),
-            summary,
+            summary: NewSummary::of(summary),
         });
         let (id, offset) = (PackId([id; 16]), 0);
         self.request(Action::Put(Part {
@@ -103,6 +103,41 @@ impl Store {
         fs::remove_file(&path).unwrap();
         (path, bytes)
     }
+}
+
+#[test]
+fn a_summary_of_several_parts_is_listed_only_whole_and_a_repeated_listing_is_confirmed() {
+    let store = Store::new();
+    let summary = vec![5; PART_BYTES_MAX + 1];
+    let NewSummary::Uploaded { id: upload, .. } = NewSummary::of(&summary) else {
+        panic!("it does not fit a part");
+    };
+    let put = |id, offset: usize, listing, bytes| {
+        let offset = offset as u64;
+        store.request(Action::Put(Part {
+            id,
+            offset,
+            listing,
+            bytes,
+        }))
+    };
+    let listing = Some(Listing {
+        parent: None,
+        key_pack: None,
+        replaces: Vec::new(),
+        summary: NewSummary::of(&summary),
+    });
+    let list = || put(PackId([5; 16]), 0, listing.clone(), &[5]);
+    for offset in [0, PART_BYTES_MAX] {
+        assert!(matches!(list(), Err(Refusal::Conflict(_))));
+        let end = summary.len().min(offset + PART_BYTES_MAX);
+        put(upload, offset, None, &summary[offset..end]).unwrap();
+    }
+    let own = put(upload, summary.len(), listing.clone(), &[]);
+    assert!(matches!(own, Err(Refusal::Conflict(_))));
+    assert_eq!(list().unwrap(), list().unwrap());
+    assert_eq!(store.readable(), [1, 2, 3, 4, 5]);
+    assert_eq!(put(upload, 0, None, &[]).unwrap(), [0]);
 }
 
 #[test]

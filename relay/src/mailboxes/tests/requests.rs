@@ -12,7 +12,7 @@ use std::{
 
 use futures::{FutureExt as _, future::join_all};
 use gossipstore_core::{
-    mailbox::{AnswerHash, ListHead, ListQuery, Listing, LogOffer, read_list},
+    mailbox::{AnswerHash, ListHead, ListQuery, Listing, LogOffer, NewSummary, read_list},
     membership::{Body, Draft, Enrollment, Keys, Membership, OperationId, Secret, Statement, Table, Value},
     sim::seeds,
 };
@@ -79,7 +79,7 @@ impl Owner {
             parent: None,
             key_pack: None,
             replaces: vec![PackId([number - 1; 16])],
-            summary: &PART,
+            summary: NewSummary::of(&PART),
         };
         let part = Part {
             id: PackId([number; 16]),

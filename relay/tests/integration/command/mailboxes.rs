@@ -12,7 +12,7 @@ use std::{
 use gossipstore_core::{
     mailbox::{
         AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, FileId, ListHead, ListQuery, Listed, Listing,
-        LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, Wait, read_list,
+        LogOffer, NewSummary, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, Wait, read_list,
     },
     membership::{
         Body, Draft, Enrollment, Keys, LoggedInvitation, OperationId, Role, Secret, Statement, Table, Terms, Value,
@@ -123,7 +123,7 @@ impl Mailbox {
             parent: None,
             key_pack: None,
             replaces: replaces.iter().copied().map(id).collect(),
-            summary,
+            summary: NewSummary::of(summary),
         };
         let part = Part {
             id: id(pack),
@@ -153,7 +153,7 @@ impl Mailbox {
                 parent: parent.map(id),
                 key_pack: None,
                 replaces: replaces.iter().copied().map(id).collect(),
-                summary: b"summary",
+                summary: NewSummary::of(b"summary"),
             };
             let part = Part {
                 id: id(pack),

@@ -32,7 +32,8 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
   const own = await withStore(open(), async ({ status }) => relaysOf(status));
   const relays = own.length > 0 ? own : session.relays;
   const entry = await withStore(open(relays), async (old) => {
-    const find = () => session.entries.find(({ id, me }) => id === old.id && me === old.me);
+    const { memberOf } = await core.loadWasm();
+    const find = () => session.entries.find(({ id, membership }) => id === old.id && memberOf(membership) === old.me);
     const reason = await whyNotInMailbox(old, signal);
     // A lock-out has followed an interrupted call, so the old database can no longer upload.
     const isStranded = old.status.access === 'signed-out' && find() !== undefined;

@@ -54,9 +54,8 @@ export async function createPasskey(options: PasskeyOptions, signal: Signal): Pr
       },
     }),
   );
-  const { enabled, results } = created.getClientExtensionResults().prf ?? {};
-  if (!enabled && !results) throw unsupported('this passkey cannot derive keys');
-  // Some password managers return one PRF output at creation and another at sign-in. So the root is
+  const { results } = created.getClientExtensionResults().prf ?? {};
+  // Some platforms report no PRF at creation, or another output than at sign-in. So the root is
   // read with a second prompt, as a later sign-in will read it, and the two outputs are compared.
   const root = await readPasskey(options, signal, created.rawId);
   if (results && String(await toRoot(results.first)) !== String(root)) {

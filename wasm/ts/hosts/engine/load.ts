@@ -26,6 +26,7 @@ export type Bindings = Pick<
   | 'limits'
   | 'isInvitationTo'
   | 'isSecretOf'
+  | 'memberOf'
   | 'readInvitation'
   | 'readRecoveryCopy'
   | 'readRoot'

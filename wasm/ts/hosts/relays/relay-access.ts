@@ -1,10 +1,12 @@
 /** The page's part in reaching relays: tokens, HTTP for mailboxes, and changes of the network. */
 
 import { onNetworkChange } from '../../basics/platform/network-changes.js';
+import { isProvided } from '../../data/ice.js';
 import { areSameRelays, relaysOf } from '../../data/relay-set.js';
 import type { WasmStore } from '../../gossipstore.js';
 import type { Admission, RequestOf } from '../requests/host.js';
 import type { StoreState } from '../requests/store-state.js';
+import { renewIce } from './ice-renewal.js';
 import { createSender, UnloadUploader } from './mailbox.js';
 import { reserveConnection } from './reservation.js';
 import { subscribeToTokens, type TokenSubscription } from './tokens.js';
@@ -14,6 +16,7 @@ export class RelayAccess {
   readonly #request: RequestOf<'open'>;
   readonly #state: StoreState;
   readonly #unsubscribeNetwork: () => void;
+  #endIceRenewal: (() => void) | undefined;
   tokens: TokenSubscription | undefined;
   /** Set if relays keep copies of the store. */
   uploader: UnloadUploader | undefined;
@@ -34,8 +37,12 @@ export class RelayAccess {
     if (!isLogOnly) this.uploader = new UnloadUploader(this.#store);
   }
 
-  /** Takes tokens from this source from now on, if they are meant for the store's relays. */
-  setAdmission({ token, relays }: Admission): void {
+  /** Uses these sources from now on. Tokens must be meant for the store's relays. */
+  setAdmission({ token, relays, iceProvider }: Admission): void {
+    if (iceProvider && isProvided(this.#request.ice) && globalThis.RTCPeerConnection) {
+      this.#endIceRenewal?.();
+      this.#endIceRenewal = renewIce(iceProvider, (servers) => this.#store.setIceServers(servers));
+    }
     if (!token || !relays || !areSameRelays(relays, relaysOf(this.#state.status))) return;
     if (token === this.tokens?.provider) this.tokens.refresh();
     else {
@@ -48,6 +55,7 @@ export class RelayAccess {
 
   stop(): void {
     this.#unsubscribeNetwork();
+    this.#endIceRenewal?.();
     this.tokens?.end();
     this.uploader?.stop();
   }

@@ -9,6 +9,7 @@
 
 import type { Failure } from '../../basics/errors.js';
 import type { Environment } from '../../basics/platform/environment.js';
+import type { IceProvider } from '../../data/ice.js';
 import type { SharedOptions, TokenProvider } from '../../data/options.js';
 import type {
   AccountCall,
@@ -46,7 +47,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 47;
+export const TABS_VERSION = 48;
 
 import type { Place } from '../directory/place.js';
 
@@ -111,8 +112,9 @@ export interface Simulation {
   run<T>(promise: Promise<T>): Promise<T>;
 }
 
-/** The source of tokens, and the only relays that may see them. */
+/** A tab's sources of credentials, and the only relays that may see its tokens. */
 export interface Admission {
+  readonly iceProvider?: IceProvider | undefined;
   readonly token?: TokenProvider | undefined;
   readonly relays?: readonly string[] | undefined;
 }
@@ -135,6 +137,7 @@ export interface Calls {
       /** Whether relays may keep encrypted copies. Default: as stored. */
       mailbox?: boolean | undefined;
       token?: TokenProvider | undefined;
+      iceProvider?: IceProvider | undefined;
       /** Whether the store is opened only to look at its state, and so stays offline. */
       isInspection?: boolean | undefined;
       /** See `EngineSettings`. */

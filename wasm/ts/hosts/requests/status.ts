@@ -1,3 +1,4 @@
+import { isLocalNetworkDenied } from '../../basics/platform/local-network.js';
 import type { Status as EngineStatus } from '../../gossipstore.js';
 
 /** Where the data of a store is, whom it is connected to, and why something does not work. */
@@ -5,5 +6,10 @@ export interface Status extends Omit<EngineStatus, 'refused' | 'confirmation'> {
 
 /** Leaves out the counters that only `/inspect` shows, and the confirmation for `forget`. */
 export function toStatus({ refused: _, confirmation: __, ...status }: EngineStatus): Status {
-  return status;
+  if (!isLocalNetworkDenied()) return status;
+  const remedy = "this site may not reach the local network; if the relay is there, allow that in the site's settings";
+  const relays = status.relays.map((relay) =>
+    relay.error && !relay.refused ? { ...relay, error: `${relay.error}; ${remedy}` } : relay,
+  );
+  return { ...status, relays };
 }

@@ -79,8 +79,8 @@ export class Tab {
     return isVisible() && this.hasEngine && !this.hasFailedToLead;
   }
 
-  setAdmission({ token, relays }: Admission): void {
-    if (token) this.admission = { token, relays };
+  setAdmission({ token, relays, iceProvider }: Admission): void {
+    this.admission = { ...this.admission, ...(token && { token, relays }), ...(iceProvider && { iceProvider }) };
   }
 
   /** Disconnects this tab from the others. Pending calls fail. */

@@ -47,6 +47,8 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
   for (const { code, message } of accessErrors(status)) yield [code, message];
   if (storage.problem) yield ['storage', `writes are not stored on this device: ${storage.problem}`];
   if (storage.lost) yield ['lost', `the stored data was lost: ${storage.lost}`];
+  const { nearLimit } = status;
+  if (nearLimit) yield ['limit', `it has over half of the ${nearLimit} that it can ever have; see the manual's limits`];
   // To be offline is no problem.
   if (disconnected || isShutOut(access) || globalThis.navigator?.onLine === false) return;
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
