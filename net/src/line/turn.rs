@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{Either, select};
 use gossipstore_core::{
-    mailbox::{SUMMARY_BYTES_MAX, WAIT_TIME},
+    mailbox::{SUMMARIES_BYTES_MAX, WAIT_TIME},
     membership::LOG_BYTES_MAX,
 };
 
@@ -17,9 +17,8 @@ use super::{
     queue::{Lane, Request},
 };
 
-/// The longest answer in bytes: a list in which a snapshot of the most authors stands beside the
-/// packs that it is going to replace.
-const ANSWER_BYTES_MAX: usize = 2 * SUMMARY_BYTES_MAX + 1024 * 1024;
+/// The longest answer in bytes: a list with the longest summaries, and room for its other parts.
+const ANSWER_BYTES_MAX: usize = SUMMARIES_BYTES_MAX + 16 * 1024 * 1024;
 
 // The longest log fits an answer, and leaves room for the abridged list.
 const _: () = assert!(2 * LOG_BYTES_MAX < ANSWER_BYTES_MAX);
@@ -138,6 +137,8 @@ impl Turn<'_> {
             let event = select(&mut answer, select(&mut timer, doubted)).await;
             let now = line.environment.uptime();
             let has_progressed = download.received() > received;
+            // The length of a list is not known beforehand. That of an old store has megabytes.
+            let unannounced = download.received().saturating_sub(request.bytes);
             let silence = match event {
                 Either::Left((answer, _)) => {
                     if answer.is_ok() && request.lane != Lane::Hints {
@@ -157,7 +158,7 @@ impl Turn<'_> {
                         _ => timeouts.doubted_between,
                     }
                 }
-                Either::Right(_) if has_progressed && now < deadline => {
+                Either::Right(_) if has_progressed && now < deadline + longest_time_for(unannounced) => {
                     is_doubted = false;
                     timeouts.between
                 }

@@ -147,6 +147,8 @@ fn assert_moves(network: &mut Network, authors: usize) {
     let newcomer = network.add_member(Options::new("store"));
     until_saved(network, OWNER);
     network.close(OWNER);
+    // At 64,000 authors, the list then takes over three minutes.
+    network.devices[newcomer].line.bytes_per_ms = Some(authors.div_ceil(12_000).max(5));
     network.devices[newcomer].open(&[1]);
     network.update_connections();
     until_saved(network, newcomer);
@@ -188,7 +190,7 @@ fn write_and_save(network: &mut Network, write: Write) {
 }
 
 fn until_saved(network: &mut Network, device: usize) {
-    let end = network.now + 10 * MINUTE;
+    let end = network.now + 60 * MINUTE;
     network.run_tasks();
     loop {
         let status = network.app(device).store.status();

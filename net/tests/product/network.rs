@@ -414,11 +414,12 @@ impl Network {
             }
         }
         // On a slow line, the bytes of an answer arrive bit by bit.
-        for (_, message) in self.messages.iter().filter(|_| elapsed > 0) {
+        for (at, message) in self.messages.iter().filter(|_| elapsed > 0) {
             if let Message::Answer(device, Request { download, .. }, Ok(bytes)) = message
-                && self.devices[*device].line.bytes_per_ms.is_some()
+                && let Some(speed) = self.devices[*device].line.bytes_per_ms
             {
-                download.set_received(bytes.len().min(download.received() + 1));
+                let passed = bytes.len().saturating_sub(at.saturating_sub(self.now) as usize * speed);
+                download.set_received(passed.max(download.received() + 1).min(bytes.len()));
             }
         }
         if arrival == Some(self.now) {

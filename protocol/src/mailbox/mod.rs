@@ -74,6 +74,10 @@ pub const AUTHORS_MAX: usize = 1_000_000;
 /// The most bytes of a summary: the id and the longest count of each author, and its other fields.
 pub const SUMMARY_BYTES_MAX: usize = AUTHORS_MAX * (16 + 8) + 64 * 1024;
 
+/// A long summary is listed only while all together have at most so many bytes, so that a member
+/// can read the list. A snapshot fits beside the packs that it is going to replace.
+pub const SUMMARIES_BYTES_MAX: usize = 2 * SUMMARY_BYTES_MAX;
+
 /// The most bytes of a request: a part, an included summary and their headers.
 pub const REQUEST_BYTES_MAX: usize = 2 * PART_BYTES_MAX + 16 * 1024;
 

@@ -16,8 +16,7 @@ use rustls::{
     sign::CertifiedKey,
 };
 use rustls_acme::{
-    AcmeConfig, CertCache as _, EventError, EventOk, OrderError, ResolvesServerCertAcme, caches::DirCache,
-    is_tls_alpn_challenge,
+    AcmeConfig, CertCache as _, EventError, EventOk, ResolvesServerCertAcme, caches::DirCache, is_tls_alpn_challenge,
 };
 use tokio::{
     task::JoinSet,
@@ -106,14 +105,9 @@ struct Resolvers {
 impl Renewal {
     async fn run(mut self) {
         loop {
-            let error = self.until_failure().await;
-            let is_limited = matches!(
-                &error,
-                Some(OrderError::Acme(error)) if error.to_string().contains("urn:ietf:params:acme:error:rateLimited")
-            );
-            let pause = pause_after(self.failures, is_limited);
+            let reason = self.until_failure().await;
+            let pause = pause_after(self.failures, reason.contains("urn:ietf:params:acme:error:rateLimited"));
             self.failures = self.failures.saturating_add(1);
-            let reason = error.map_or("the authority does not answer".into(), |error| error.to_string());
             tracing::warn!(
                 "got no certificate, and will try again in {} min; check that {} leads to this machine and that \
                  port 443 is open: {reason}",
@@ -124,8 +118,8 @@ impl Renewal {
         }
     }
 
-    /// Orders certificates when they are due. Returns the error, or `None` after a timeout.
-    async fn until_failure(&mut self) -> Option<OrderError> {
+    /// Orders certificates when they are due. Returns the reason of the first failure.
+    async fn until_failure(&mut self) -> String {
         let AcmeOptions { domain, email, .. } = &self.options;
         let mut state = AcmeConfig::new_with_provider([domain], provider())
             .directory(&self.options.directory)
@@ -136,9 +130,9 @@ impl Renewal {
         *lock(&self.resolvers.of_challenges) = Some(state.resolver());
         let mut until_due = Duration::ZERO;
         loop {
-            let event = timeout(until_due.saturating_add(ORDER_TIMEOUT), state.next())
-                .await
-                .ok()??;
+            let Ok(Some(event)) = timeout(until_due.saturating_add(ORDER_TIMEOUT), state.next()).await else {
+                return "the authority does not answer".into();
+            };
             if let Ok(EventOk::DeployedCachedCert | EventOk::DeployedNewCert) = event {
                 *lock(&self.resolvers.of_clients) = Some(state.resolver());
                 until_due = UNKNOWN_RENEWAL_DELAY;
@@ -151,7 +145,7 @@ impl Renewal {
                 Ok(EventOk::AccountCacheStore) => tracing::info!("requesting a certificate for {domain}"),
                 Ok(EventOk::CertCacheStore) => tracing::info!("got a new certificate for {domain}"),
                 Ok(EventOk::DeployedNewCert) => self.failures = 0,
-                Err(EventError::Order(error)) => return Some(error),
+                Err(error @ (EventError::Order(_) | EventError::NewCertParse(_))) => return error.to_string(),
                 Err(error) => tracing::warn!("cannot read or store the certificate: {error}"),
             }
         }

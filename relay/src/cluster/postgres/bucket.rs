@@ -9,7 +9,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use bytes::{Buf as _, Bytes};
@@ -104,6 +104,16 @@ impl Bucket {
             .await
             .and_then(found)
             .map_err(with_remedy)
+    }
+
+    /// Returns whether an object beside the mailboxes has a name with this prefix, and is older.
+    pub(super) async fn has_mark_before(&self, prefix: &str, time: SystemTime) -> io::Result<bool> {
+        let listed = within(OPERATION_TIMEOUT, self.store.list_with_delimiter(Some(&self.prefix))).await?;
+        let objects = listed.map_err(|error| with_remedy(io::Error::other(error)))?.objects;
+        let is_mark = |path: &Path| path.filename().is_some_and(|name| name.starts_with(prefix));
+        Ok(objects
+            .iter()
+            .any(|object| is_mark(&object.location) && SystemTime::from(object.last_modified) < time))
     }
 
     /// Checks that the credentials may write and delete. The object is this process's own, because

@@ -1,16 +1,22 @@
 //! Deletes the objects in the bucket whose day as garbage has passed.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    time::{Duration, SystemTime},
+};
 
 use super::{bucket::Bucket, database::Database, storage::array};
 use crate::storage::{Name, ObjectId};
 
 const INTERVAL: Duration = Duration::from_mins(1);
 
-/// Other processes skip these rows for an hour. If this one fails, they then take over.
+/// Other processes skip these rows for an hour. If this one fails, they then take over. Both clocks
+/// must agree that the day has passed, because one may have jumped since the last heartbeat.
 const CLAIM: &str = "
     UPDATE garbage SET due = now() + interval '1 hour'
-    WHERE (name, id) IN (SELECT name, id FROM garbage WHERE due <= now() ORDER BY due LIMIT 500 FOR UPDATE SKIP LOCKED)
+    WHERE (name, id) IN (
+        SELECT name, id FROM garbage WHERE due <= least(now(), $1) ORDER BY due LIMIT 500 FOR UPDATE SKIP LOCKED
+    )
     RETURNING name, id";
 
 const FORGET: &str = "DELETE FROM garbage WHERE (name, id) IN (SELECT * FROM unnest($1::bytea[], $2::bytea[]))";
@@ -30,7 +36,7 @@ pub(super) async fn collect_regularly(database: Database, bucket: Bucket) {
 
 async fn collect(database: &Database, bucket: &Bucket) -> io::Result<()> {
     loop {
-        let rows = database.query(CLAIM, &[]).await?;
+        let rows = database.query(CLAIM, &[&SystemTime::now()]).await?;
         if rows.is_empty() {
             return Ok(());
         }

@@ -31,6 +31,8 @@ use crate::rendezvous::{self, Namespace};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
+const OUTAGE_LOG_INTERVAL: Duration = Duration::from_secs(30);
+
 /// Time after an outage in which all processes have written their rows again: a heartbeat to notice
 /// it, and a new connection.
 const RECOVERY_TIME: Duration = Duration::from_secs(3);
@@ -214,8 +216,13 @@ impl Publisher {
                 %error,
                 "the database is unavailable: mailboxes answer 503, and no new links are made; existing links go on"
             );
+            let mut logged_at = Instant::now();
             while let Err(error) = self.announce().await {
-                tracing::debug!(%error, "the database is still unavailable");
+                // The reason may change: a server can return from a restart with a wrong clock.
+                if logged_at.elapsed() >= OUTAGE_LOG_INTERVAL {
+                    tracing::warn!(%error, "still waiting for the database");
+                    logged_at = Instant::now();
+                }
                 sleep(RECONNECT_DELAY).await;
             }
             self.lock().complete_at = Instant::now() + RECOVERY_TIME;

@@ -1,6 +1,9 @@
 //! Creates and upgrades the tables, and checks that the key and the bucket belong to them.
 
-use std::io;
+use std::{
+    io,
+    time::{Duration, SystemTime},
+};
 
 use tokio_postgres::{Client, Transaction};
 
@@ -19,9 +22,13 @@ const LOCK: i64 = i64::from_be_bytes(*b"gossipst");
 
 /// The object that names the mark of the bucket's database.
 const OWNER_MARK: &str = "database";
+const MARK_PREFIX: &str = "database-";
+
+/// The time between the mark of a new database and its row, with room for the clock of the bucket.
+const START_TIME: Duration = Duration::from_mins(1);
 
 /// Time for a migration, and for the wait for that of another process.
-const MIGRATION_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(2);
+const MIGRATION_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
@@ -109,18 +116,23 @@ async fn claim(client: &Client, bucket: &Bucket, identity: &Identity) -> Result<
     let named = bucket.read_mark(OWNER_MARK).await?;
     bucket.check_missing().await?;
     bucket.check_writing(random_id()?).await?;
-    if named.is_none() && within(TIMEOUT, client.query_opt(READ, &[])).await?.is_none() {
-        let mark = format!("database-{:016x}", random_id()?);
+    // The bucket of an earlier release has only the mark. A recent one is of a start beside this.
+    if named.is_none()
+        && within(TIMEOUT, client.query_opt(READ, &[])).await?.is_none()
+        && !bucket
+            .has_mark_before(MARK_PREFIX, SystemTime::now() - START_TIME)
+            .await?
+    {
+        let mark = format!("{MARK_PREFIX}{:016x}", random_id()?);
         bucket.write_mark(&mark, &mark).await?;
         let insert = "INSERT INTO relay (owner, mark) VALUES ($1, $2) ON CONFLICT DO NOTHING";
         within(TIMEOUT, client.execute(insert, &[&owner, &mark])).await?;
     }
     // With another database, devices would see two relays under one key.
     let other_database = || {
-        io::Error::other(format!(
-            "the bucket belongs to another database; check --database, or delete the bucket's object `{OWNER_MARK}` \
-             if that database is lost"
-        ))
+        io::Error::other(
+            "the bucket belongs to another database; check --database, or give a new one a new prefix in --bucket",
+        )
     };
     let relay = within(TIMEOUT, client.query_opt(READ, &[]))
         .await?

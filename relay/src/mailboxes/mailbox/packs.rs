@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, mem};
 
-use gossipstore_relay_protocol::mailbox::{Listing, NewSummary, PACKS_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{Listing, NewSummary, PACKS_MAX, PackId, Part, SUMMARIES_BYTES_MAX};
 
 use super::{INLINE_BYTES_MAX, Mailbox};
 use crate::mailboxes::{
@@ -297,6 +297,14 @@ impl Mailbox {
         }
         if listing.parent.is_some_and(|parent| replaced.contains(&parent)) {
             return Err(Refusal::Conflict("the new pack replaces its own parent"));
+        }
+        // Several writers that fill a new mailbox each upload all authors. The later ones list it
+        // again, and build on the first.
+        if let NewSummary::Uploaded { length, .. } = listing.summary
+            && remaining.clone().map(|pack| blob::length(&pack.summary)).sum::<u64>() + length as u64
+                > SUMMARIES_BYTES_MAX as u64
+        {
+            return Err(Refusal::Conflict("the list has no room for another long summary"));
         }
         if remaining.any(|pack| pack.parent_id().is_some_and(|parent| replaced.contains(&parent))) {
             return Err(Refusal::Conflict("another pack builds on a replaced one"));

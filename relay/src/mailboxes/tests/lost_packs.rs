@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use gossipstore_core::mailbox::{AnswerHash, ListHead, ListItem, ListQuery, Listing, NewSummary, read_list};
-use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PART_BYTES_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PART_BYTES_MAX, PackId, Part, SUMMARY_BYTES_MAX};
 
 use super::{Fixture, IDS, requests::Owner};
 use crate::{
@@ -138,6 +138,33 @@ fn a_summary_of_several_parts_is_listed_only_whole_and_a_repeated_listing_is_con
     assert_eq!(list().unwrap(), list().unwrap());
     assert_eq!(store.readable(), [1, 2, 3, 4, 5]);
     assert_eq!(put(upload, 0, None, &[]).unwrap(), [0]);
+}
+
+#[test]
+fn long_summaries_are_listed_only_while_a_member_can_read_them_together() {
+    let store = Store::new();
+    let prepare = |replaces: &[u8]| {
+        let summary = NewSummary::Uploaded {
+            id: PackId([99; 16]),
+            length: SUMMARY_BYTES_MAX,
+        };
+        let replaces = replaces.iter().map(|id| PackId([*id; 16])).collect();
+        let listing = Listing {
+            parent: None,
+            key_pack: None,
+            replaces,
+            summary,
+        };
+        store.request(Action::Prepare {
+            id: PackId([98; 16]),
+            length: 1,
+            listing,
+        })
+    };
+    assert!(prepare(&[]).is_ok());
+    (10..34).for_each(|id| store.put(id, 0, [1, PART_BYTES_MAX], &[]));
+    assert!(matches!(prepare(&[]), Err(Refusal::Conflict(_))));
+    assert!(prepare(&[10, 11, 12]).is_ok());
 }
 
 #[test]

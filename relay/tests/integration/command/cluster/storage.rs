@@ -352,6 +352,19 @@ fn a_process_with_another_database_than_the_buckets_does_not_start() {
     for _ in 0..2 {
         assert_fails(&mut command, "the bucket belongs to another database");
     }
+    // The bucket of an earlier release does not name its database.
+    let [_, (_, bucket), _] = super::settings(&Postgres::shared(), data.path());
+    super::send_to_bucket(
+        "DELETE",
+        &format!("{}/database", bucket.replace("s3:/", "/buckets")),
+        &[],
+    );
+    let clock = data.path().join("clock");
+    std::fs::write(&clock, "+5m").unwrap();
+    assert_fails(
+        with_clock(&mut command, &clock),
+        "the bucket belongs to another database",
+    );
     RelayProcess::alone(data.path(), &[]);
 }
 
