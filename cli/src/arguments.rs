@@ -359,6 +359,9 @@ pub(crate) enum RowsCommand {
         #[command(flatten)]
         expiry: Expiry,
     },
+    /// Inserts the rows of JSON Lines, as list prints them, or of a JSON array. Of a row that
+    /// exists, it sets the given fields. Reads standard input for -.
+    Import { collection: String, path: PathBuf },
     /// Deletes a row.
     Delete { collection: String, id: String },
 }

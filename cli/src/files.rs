@@ -58,9 +58,15 @@ pub(crate) async fn execute(command: FilesCommand, member: &Member) -> Result<Ex
         FilesCommand::Get { place, path } => {
             member.sync().await?;
             let value = match row_of(&place)? {
-                Some(row) => rows::get(store, &row)
-                    .await?
-                    .and_then(|row| json::field(&row.fields, &place.key)),
+                Some(row) => rows::get(store, &row).await?.and_then(|row| {
+                    Some(
+                        json::fields(&row.fields)?
+                            .into_iter()
+                            .find(|(name, _)| *name == place.key)?
+                            .1
+                            .to_vec(),
+                    )
+                }),
                 None => store.get(&place.key).await?.map(|value| value.to_vec()),
             };
             let Some(value) = value else {

@@ -13,6 +13,7 @@ mod member;
 mod members;
 mod output;
 mod query;
+mod row_import;
 mod rows;
 mod stop_signal;
 mod takedown;
@@ -131,11 +132,11 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             terminal::print(json::decode(&value))?;
         }
         Command::Set { key, json, expiry } => {
-            let value = serde_json::from_str(&json)
-                .map_err(|error| format!("the value is not JSON ({error}); write a text as '\"milk\"'"))?;
+            let value = json::parse(&json).and_then(|value| json::encode(&value));
+            let value = value.map_err(|error| format!("the value is refused: {error}. Write a text as '\"milk\"'"))?;
             let put = Write::Put {
                 key: key.into(),
-                value: json::encode(value).into(),
+                value: value.into(),
                 context: None,
             };
             member.sync_before_write().await?;

@@ -21,8 +21,8 @@ pub(crate) fn parse(
 ) -> Result<Query> {
     let mut query = Query::all(collection);
     if let Some(text) = conditions {
-        let json = serde_json::from_str(text);
-        let json = json.map_err(|error| format!("--where is no JSON ({error}); write it as '{{\"done\":true}}'"))?;
+        let json = json::parse(text);
+        let json = json.map_err(|error| format!("--where is refused: {error}. Write it as '{{\"done\":true}}'"))?;
         query.filter = parse_filter(&json)?;
     }
     let keys = Vec::from_iter(
@@ -163,7 +163,7 @@ fn key_of(name: &str, operand: &Json) -> std::result::Result<Vec<u8>, String> {
         ("updatedAt", _) => return Err("takes a number of milliseconds since 1970".into()),
         _ => {}
     }
-    let encoded = json::encode(operand.clone());
+    let encoded = json::encode(operand)?;
     if encoded.len() > OPERAND_BYTES_MAX - if operand.is_string() { 0 } else { 3 } {
         return Err("has a value of more than 1 KiB".into());
     }
@@ -186,7 +186,7 @@ mod tests {
         let values = vectors["values"].as_object().unwrap();
         for vector in vectors["conditions"].as_array().unwrap() {
             let selected = parse_condition("any", &vector[0]).ok().map(|condition| {
-                let matches = |value: &Json| condition.matches(&json::encode(value.clone()), &mut Vec::new());
+                let matches = |value: &Json| condition.matches(&json::encode(value).unwrap(), &mut Vec::new());
                 let mut names = Vec::from_iter(
                     values
                         .iter()

@@ -9,7 +9,7 @@ use gossipstore_core::{
 use gossipstore_net::Handle;
 use serde_json::{Map, Value as Json, json};
 
-use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, query, terminal};
+use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, query, row_import, terminal};
 
 /// The properties that every row has beside its fields.
 const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"];
@@ -32,7 +32,7 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             let Some(row) = get(store, &row_key(&collection, &id)?).await? else {
                 return Ok(EXIT_NO_VALUE.into());
             };
-            terminal::print(to_json(&id, &row))?;
+            terminal::print(to_json(&id, &row)?)?;
         }
         RowsCommand::Update {
             collection,
@@ -41,9 +41,9 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             upsert,
             expiry,
         } => {
-            let (key, fields) = (row_key(&collection, &id)?, parse_fields(&json)?);
+            let (key, fields) = (row_key(&collection, &id)?, parse_fields(&json, &id)?);
+            let fields = encode(&fields)?.into_iter().map(|(name, value)| (name.into(), value));
             member.sync_before_write().await?;
-            let fields = fields.into_iter().map(|(field, value)| (field, json::encode(value)));
             let changes = changes(store, &key, fields).await?;
             if !upsert && get(store, &key).await?.is_none() {
                 terminal::warn(format!("{collection} has no row {id}; add --upsert to create it"));
@@ -56,6 +56,7 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             };
             member.write(expiry.apply_to(Operation::Row(key, action))).await?;
         }
+        RowsCommand::Import { collection, path } => row_import::run(member, &collection, path).await?,
         RowsCommand::Delete { collection, id } => {
             let key = row_key(&collection, &id)?;
             member.sync_before_write().await?;
@@ -72,9 +73,21 @@ pub(crate) async fn changes(
     key: &RowKey,
     fields: impl IntoIterator<Item = (String, Vec<u8>)>,
 ) -> Result<Vec<FieldChange>> {
-    let seen = Seen::Version(get(store, key).await?.map(|row| row.version).unwrap_or_default());
+    changes_to(get(store, key).await?.as_ref(), fields)
+}
+
+/// Like [`changes`], for a row that was just read.
+pub(crate) fn changes_to(
+    row: Option<&Row>,
+    fields: impl IntoIterator<Item = (String, Vec<u8>)>,
+) -> Result<Vec<FieldChange>> {
+    let seen = Seen::Version(row.map_or_default(|row| row.version.clone()));
+    let is_document = |field: &str| row.is_some_and(|row| row.documents.iter().any(|one| *one.field == *field));
     let change = |(field, value): (String, Vec<u8>)| match RESERVED_FIELDS.contains(&field.as_str()) {
-        true => Err(format!("every row has its own \"{field}\"; leave it out").into()),
+        true => Err(reserved(&field).into()),
+        false if is_document(&field) => {
+            Err(format!("{field:?} is a document, which only an app can edit; leave it out").into())
+        }
         false => Ok(FieldChange {
             field: field.into(),
             operation: FieldOperation::Set(value.into()),
@@ -90,9 +103,40 @@ pub(crate) fn row_key(collection: &str, id: &str) -> Result<RowKey> {
     Ok(RowKey::new(collection, id).ok_or("the name of the collection and the id must not be empty")?)
 }
 
-fn parse_fields(text: &str) -> Result<Map<String, Json>> {
-    Ok(serde_json::from_str(text)
-        .map_err(|error| format!("the fields are no JSON object ({error}); write them as '{{\"done\":true}}'"))?)
+/// Returns the fields with their encoded values.
+pub(crate) fn encode(fields: &Map<String, Json>) -> std::result::Result<Vec<(&str, Vec<u8>)>, String> {
+    let in_field = |name, error| format!("the field {name:?} is refused: {error}");
+    let encoded = fields
+        .iter()
+        .map(|(name, value)| Ok((&**name, json::encode(value).map_err(|error| in_field(name, error))?)));
+    encoded.collect()
+}
+
+/// Removes the properties beside `id` that a printed row has. Fails if it has only some of them,
+/// because those are meant as fields.
+pub(crate) fn remove_printed_properties(row: &mut Map<String, Json>) -> std::result::Result<(), String> {
+    let removed = Vec::from_iter(RESERVED_FIELDS[1..].iter().filter(|name| row.remove(**name).is_some()));
+    match removed[..] {
+        [name] | [name, _] => Err(reserved(name)),
+        _ => Ok(()),
+    }
+}
+
+fn reserved(field: &str) -> String {
+    format!("every row has its own \"{field}\"; leave it out")
+}
+
+/// Parses the fields for a row. They may be a copy of it as it was printed.
+fn parse_fields(text: &str, id: &str) -> Result<Map<String, Json>> {
+    let Json::Object(mut fields) = json::parse(text).map_err(|error| format!("the fields are refused: {error}"))?
+    else {
+        return Err("the fields are no JSON object; write them as '{\"done\":true}'".into());
+    };
+    if fields.remove("id").is_some_and(|given| given != id) {
+        return Err("the \"id\" of a row cannot change; leave it out".into());
+    }
+    remove_printed_properties(&mut fields)?;
+    Ok(fields)
 }
 
 pub(crate) async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
@@ -112,7 +156,7 @@ async fn list(store: &Handle, mut query: Query) -> Result<()> {
         for (key, row) in page.rows {
             match row {
                 Ok(row) => {
-                    terminal::print(to_json(key.id(), &row))?;
+                    terminal::print(to_json(key.id(), &row)?)?;
                     query.limit -= 1;
                 }
                 Err(problem) if reported.insert(key.clone()) => {
@@ -127,17 +171,19 @@ async fn list(store: &Handle, mut query: Query) -> Result<()> {
     Ok(())
 }
 
-fn to_json(id: &str, row: &Row) -> Json {
+fn to_json(id: &str, row: &Row) -> Result<Json> {
     let conflicts = row.conflicts.iter().map(|conflict| {
         let values = conflict.values.iter();
         let values =
             values.map(|one| json!({ "value": json::decode(&one.value), "by": one.by.to_string(), "at": one.at.0 }));
         (conflict.field.to_string(), Json::from_iter(values))
     });
-    let mut fields = match json::decode(&row.fields) {
-        Json::Object(fields) => fields,
-        _ => Map::new(),
-    };
+    let fields = json::fields(&row.fields).ok_or_else(|| format!("the row {id} has a value of an unknown kind"))?;
+    let mut fields = Map::from_iter(
+        fields
+            .into_iter()
+            .map(|(name, value)| (name.into(), json::decode(value))),
+    );
     let values = [
         id.into(),
         row.updated_at.0.into(),
@@ -145,5 +191,5 @@ fn to_json(id: &str, row: &Row) -> Json {
         conflicts.collect(),
     ];
     fields.extend(RESERVED_FIELDS.map(String::from).into_iter().zip(values));
-    fields.into()
+    Ok(fields.into())
 }

@@ -320,6 +320,101 @@ async fn rows_merge_field_by_field() {
     assert_eq!(shell.run("rows get cards r", 1).await, "");
 }
 
+/// Returns the listed rows without the time and the author of their last change.
+async fn fields_of(shell: &Shell, collection: &str) -> Vec<serde_json::Value> {
+    let listed = shell.run(&format!("rows list {collection} --file one"), 0).await;
+    let parse = |line| {
+        let mut row: serde_json::Map<_, _> = serde_json::from_str(line).unwrap();
+        row.retain(|name, _| !name.starts_with("updated"));
+        row.into()
+    };
+    listed.lines().map(parse).collect()
+}
+
+#[tokio::test]
+async fn printed_rows_are_imported_as_they_were_however_the_file_is_saved() {
+    let shell = Shell::new().await;
+    let import = async |collection: &str, text: &str| {
+        std::fs::write(shell.folder.path().join("rows"), text).unwrap();
+        shell.run(&format!("rows import {collection} rows --file one"), 0).await
+    };
+    let typed =
+        r#"{"id":"Ä-1","due":{"$tag":1,"value":1804118400.5},"tags":{"$tag":258,"value":["a"]},"n":{"$bigint":"5"}}"#;
+    assert_eq!(
+        import("cards", &format!("{typed}\n{{\"id\":\"Ö-1\"}}")).await,
+        r#"{"existing":0,"inserted":2}"#
+    );
+    let (printed, expected) = (shell.run("rows list cards", 0).await, fields_of(&shell, "cards").await);
+    assert_eq!(expected[0]["due"]["value"], 1_804_118_400.5);
+    let pretty = printed.replace(",\"", ",\n  \"");
+    let saved = [
+        format!("\u{feff}{}\r\n", printed.replace('\n', "\r\n\r\n")),
+        format!("\n [{}]\n", printed.replace('\n', ",\n")),
+        pretty,
+    ];
+    for (number, text) in saved.iter().enumerate() {
+        import(&number.to_string(), text).await;
+        assert_eq!(fields_of(&shell, &number.to_string()).await, expected);
+    }
+
+    shell
+        .run(
+            &format!("rows update cards Ä-1 {} --file one", printed.lines().next().unwrap()),
+            0,
+        )
+        .await;
+    assert_eq!(fields_of(&shell, "cards").await, expected);
+    assert_eq!(
+        import("cards", r#"{"id":"Ä-1","n":6}"#).await,
+        r#"{"existing":1,"inserted":0}"#
+    );
+    let row = &fields_of(&shell, "cards").await[0];
+    assert_eq!((&row["n"], &row["tags"]), (&6.into(), &expected[0]["tags"]));
+}
+
+#[tokio::test]
+async fn an_import_names_a_bad_line_and_how_much_it_has_written() {
+    let shell = Shell::new().await;
+    let import = async |bytes: &[u8]| {
+        std::fs::write(shell.folder.path().join("rows"), bytes).unwrap();
+        shell.run("rows import cards rows --file one", 2).await
+    };
+    for (bytes, message) in [
+        (
+            &b"\n{\"id\":\"a\"}\n{\"id\":\"a\"}\n"[..],
+            "line 3: line 2 has the id \"a\", too",
+        ),
+        (b"[{\"id\":\"a\"},\n{\"id\":7}]", "line 2: each row needs an \"id\""),
+        (
+            b"{\"id\":\"a\"}\n{\"id\":\"b\",\"n\":1234567890123456789}",
+            "line 2: 1234567890123456789 would be rounded",
+        ),
+        (
+            b"{\"id\":\"a\",\"updatedAt\":1}",
+            "line 1: every row has its own \"updatedAt\"",
+        ),
+        (b"{\"id\":\"a\"}\n{\"id\":\"b\"", "line 2: EOF"),
+        (b"{\"id\":\"\xc4-1\"}", "in UTF-8"),
+        (b"\xff\xfe{\0}\0", "in UTF-8"),
+        (b"id;name\na;b", "it takes JSON Lines"),
+        (b"\"id\",\"name\"\n", "it takes JSON Lines"),
+        (b"Cards of May\n{\"id\":\"a\"}", "line 1: expected value"),
+    ] {
+        let printed = import(bytes).await;
+        assert!(
+            printed.contains("nothing was imported") && printed.contains(message),
+            "{printed}"
+        );
+    }
+    assert_eq!(shell.run("rows list cards --file one", 0).await, "");
+    let printed = import(format!("{{\"id\":\"a\"}}\n{{\"id\":\"{}\"}}", "x ".repeat(600)).as_bytes()).await;
+    assert!(
+        printed.contains("only the first 1 of 2 rows were imported; line 2"),
+        "{printed}"
+    );
+    assert_eq!(shell.run("rows list cards", 0).await.lines().count(), 1);
+}
+
 #[tokio::test]
 async fn a_backup_fills_another_store() {
     let [from, to] = [Shell::new().await, Shell::new().await];
