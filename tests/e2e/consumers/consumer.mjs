@@ -20,13 +20,14 @@ const COMMAND_TIMEOUT_MS = 300_000;
 
 /**
  * Runs a command and returns its output. The error of a failed one has all that it printed.
- * @param {string | { cwd: string, env?: object }} place a folder, optionally with variables
+ * @param {string | { cwd: string, env?: object, timeout?: number }} place a folder, or one with settings
  */
 export function runIn(place, command, ...args) {
   const cwd = place.cwd ?? place;
   const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1', ...place.env };
+  const timeout = place.timeout ?? COMMAND_TIMEOUT_MS;
   try {
-    return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', timeout: COMMAND_TIMEOUT_MS });
+    return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', timeout });
   } catch (error) {
     throw new Error(`${command} ${args.join(' ')} failed:\n${error.stdout}\n${error.stderr}`);
   }
