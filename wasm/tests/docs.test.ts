@@ -183,3 +183,37 @@ it('turns the React template into a shared board in the tutorial', async () => {
   await done.getByRole('button', { name: 'Keep “Lisbon in May”' }).waitFor({ state: 'detached' });
   expect(await done.getByLabel('Text').inputValue()).toBe('Lisboa');
 });
+
+it('reads a CSV file as people save it, or names the cause', async () => {
+  const recipe = examples.find(({ file }) => readFileSync(file, 'utf8').includes('function parse(file: Blob)'));
+  const { parse } = await import(await bundleForNode(recipe?.file ?? ''));
+  const read = (text: string | Buffer) => parse(new Blob([text as BlobPart]));
+  const clean = 'sku,name,cents\nÄ-1,Bolt,12\nÖ-1,Nut,5';
+  const rows = [
+    { sku: 'Ä-1', name: 'Bolt', cents: 12 },
+    { sku: 'Ö-1', name: 'Nut', cents: 5 },
+  ];
+  for (const saved of [
+    clean,
+    clean.replaceAll(',', ';'),
+    clean.replaceAll(',', '\t'),
+    clean.replaceAll(',', ', '),
+    clean.replaceAll('\n', '\r'),
+    clean.replace('\n', '\r\n'),
+    clean.replace('sku,name', 'SKU,Name'),
+    `\ufeff${clean.replaceAll('\n', '\r\n')}\r\n`,
+    `\n\n${clean.replaceAll('\n', '\n\n')}\n,,\n`,
+    `${clean.replaceAll(',', ';').replaceAll('\n', '\n\n')}\n;;\n`,
+  ])
+    expect(await read(saved), saved).toEqual(rows);
+  for (const [saved, cause] of [
+    [Buffer.from(clean, 'latin1'), 'not UTF-8'],
+    [Buffer.from(`\ufeff${clean}`, 'utf16le'), 'not UTF-8'],
+    [`Prices of May\n${clean}`, 'first line must name'],
+    [`sep=;\n${clean.replaceAll(',', ';')}`, 'first line must name'],
+    [`${clean}\nÄ-1,Screw,7`, 'Ä-1 stands twice'],
+    [`${clean}\nB-1,Screw,1,50`, 'Row 3: Too many fields'],
+    [`${clean}\nB-1,Screw,many`, /Row 3.*cents/s],
+  ] as const)
+    await expect(read(saved)).rejects.toThrow(cause);
+});

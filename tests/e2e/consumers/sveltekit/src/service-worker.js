@@ -18,6 +18,8 @@ self.addEventListener('activate', (event) => {
 });
 
 self.addEventListener('fetch', (event) => {
+  // A form's action has the path of its page.
+  if (event.request.method !== 'GET') return;
   const { origin, pathname } = new URL(event.request.url);
   if (origin !== location.origin || !paths.includes(pathname)) return;
   const cached = caches.match(pathname, { cacheName: name });
