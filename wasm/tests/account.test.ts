@@ -83,8 +83,8 @@ it('brings own and joined stores to a new device, under the name of the person',
   const next = await signIn({ phrase: numbered.join('\n') });
   expect(next.stores.current).toEqual(
     expect.arrayContaining([
-      { id: own.id, name: 'notes', hidden: true, left: false, exposed: false },
-      { id: friend.id, name: joined.name, hidden: false, left: false, exposed: false },
+      { id: own.id, name: 'notes', hidden: true, left: false, remains: false, exposed: false },
+      { id: friend.id, name: joined.name, hidden: false, left: false, remains: false, exposed: false },
     ]),
   );
   const again = await open({ account: next }, joined.name);

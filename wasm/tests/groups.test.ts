@@ -80,6 +80,7 @@ it('leaves in one call, and joins again', async () => {
   void ben.collection('costs').insert({ id: 'last', cents: 1 });
   await ben.leave();
   expect([ben.signal.reason.code, bens.stores.current]).toMatchObject(['Forgotten', [{ left: true, hidden: true }]]);
+  await expect.poll(() => bens.stores.current).toMatchObject([{ remains: false }]);
   await expect.poll(() => ada.members.left.map(({ name }) => name)).toEqual(['Ben']);
   expect(await ada.collection('costs').get('last')).toMatchObject({ updatedBy: ben.me });
 
@@ -305,4 +306,29 @@ it('keeps the role if `leave` is aborted', async () => {
   await ben.set('k', 1);
   await expect(ben.leave({ discard: true, signal: AbortSignal.timeout(300) })).rejects.toThrow();
   expect(ben.status.access).toBe('writer');
+});
+
+it('lists what remains of a store that another device has left, and exports it', async () => {
+  const { bens, phrase, ada, ben } = await trip();
+  await bens.upload();
+  const phones = await Account.signIn({ ...relay.device(), phrase });
+  onTestFinished(() => phones.close());
+  await ada.set('map', new File([new Uint8Array(100_000)], 'map.png'));
+  await ada.synced();
+  const phone = await GossipStore.open(ben.name, { account: phones });
+  phone.addEventListener('error', () => {});
+  await phone.synced();
+  await phone.disconnect();
+  await phone.set('unsent', 1);
+  await ben.leave();
+  await phone.reconnect();
+  await expect.poll(() => [phone.status.access, phones.stores.current]).toMatchObject(['left', [{ remains: true }]]);
+
+  const missing: string[] = [];
+  const backup = await phone.export({ onStale: () => {}, onMissingFile: ({ name }) => missing.push(name) });
+  const copy = await open();
+  await copy.import(backup);
+  expect([await copy.get('unsent'), missing]).toEqual([1, ['map.png']]);
+  await phone.forget({ discard: true });
+  await expect.poll(() => phones.stores.current).toMatchObject([{ left: true, remains: false }]);
 });

@@ -17,8 +17,8 @@ export type FieldsTexts = Record<'link' | 'phrase', string>;
 
 /** The list of the account, after a lock-out that has reached all its stores. */
 export const STORES = [
-  { name: 'fields', title: 'Every field', hidden: false, left: false, exposed: false },
-  { name: 'hidden', title: undefined, hidden: true, left: false, exposed: false },
+  { name: 'fields', title: 'Every field', hidden: false, left: false, remains: false, exposed: false },
+  { name: 'hidden', title: undefined, hidden: true, left: false, remains: false, exposed: false },
 ];
 
 /** Returns the stores of an account in the order of {@link STORES}. */

@@ -113,13 +113,18 @@ export function reportStale(reason: string, { onStale }: ExportOptions): void {
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */
-export async function writeBackup(exported: Exported, store: Files, options: ExportOptions): Promise<Blob> {
+export async function writeBackup(
+  exported: Exported,
+  store: Files,
+  options: ExportOptions,
+  mayArrive: boolean,
+): Promise<Blob> {
   const { signal, onProgress, onMissingFile } = options;
   const values = options.files ? exported.files : [];
   const total = values.reduce((sum, value) => sum + (fromBytes<Partial<StoredFile>>(value).size ?? 0), 0);
   const entries: Blob[] = [];
   let done = 0;
-  let waits = true;
+  let waits = mayArrive;
   for (const value of values) {
     const file = fromBytes(value, {
       replica: store.replica,

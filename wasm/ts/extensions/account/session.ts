@@ -58,6 +58,8 @@ export class Session {
    * this device, so they keep the name if an entry with the same one arrives before they open.
    */
   readonly #reservedParts = new Set<string>();
+  /** The parts that `forget` has ended, and whose databases it may not have deleted yet. */
+  readonly #forgottenParts = new Set<string>();
 
   private constructor(replicas: Replicas, store: GossipStore) {
     this.replicas = replicas;
@@ -168,6 +170,7 @@ export class Session {
     const relays = options.relays ?? (this.#parts.has(part) && !entry.hasMoved ? undefined : entry.relays);
     const store = await this.replicas.open(part, entry.relays, { ...options, relays, membership });
     if (options.storage !== 'memory') this.#parts.add(part);
+    if (options.label !== undefined) this.#followForget(store, part);
     this.#recordSightings(store, entry);
     // Another opening or tab may have the store open with fewer keys.
     this.#giveKeys(store, this.entries.find((other) => other.slot === slot) ?? entry);
@@ -207,6 +210,16 @@ export class Session {
     return this.replicas.end(failure);
   }
 
+  #followForget({ signal }: GossipStore, part: string): void {
+    this.#forgottenParts.delete(part);
+    signal.addEventListener('abort', () => {
+      if (signal.reason.code !== 'Forgotten') return;
+      this.#forgottenParts.add(part);
+      // A failure leaves the last list standing, and the next call of the account reports it.
+      this.refresh().catch(() => {});
+    });
+  }
+
   async #read(): Promise<void> {
     const [list, [, generation], { access }, parts] = await Promise.all([
       this.call('list'),
@@ -217,6 +230,7 @@ export class Session {
     const hints = new Map(list.hints);
     this.hints = hints;
     this.#parts = parts;
+    for (const part of this.#forgottenParts) if (!parts.has(part)) this.#forgottenParts.delete(part);
     this.#generation = generation;
     const hiddenIn = (slot: string) => hints.get(HIDDEN + slot);
     const named = nameEntries(list.stores, {
@@ -227,6 +241,7 @@ export class Session {
     this.entries = named.map((entry) => ({
       ...entry,
       hasLeft: hints.has(LEFT + entry.slot),
+      isOnDevice: parts.has(entry.part) && !this.#forgottenParts.has(entry.part),
       title: toTitle(hints.get(TITLE + entry.slot)),
     }));
     this.isComplete = list.isComplete;

@@ -16,6 +16,11 @@ export interface AccountStore {
   readonly hidden: boolean;
   /** Whether `store.leave` was called for it. Joining it again ends that, and `hidden`. */
   readonly left: boolean;
+  /**
+   * Whether it is `left`, and this device still has its data. That may hold work which the leaving
+   * device has not seen, so show the store until the person lets it go, and then `forget` it.
+   */
+  readonly remains: boolean;
   /** Whether the last `signOutOthers` has yet to reach it, so that a stolen device still has it. */
   readonly exposed: boolean;
 }
@@ -31,6 +36,7 @@ export interface Listed extends AccountEntry {
   readonly names: readonly string[];
   readonly isHidden: boolean;
   readonly hasLeft?: boolean;
+  readonly isOnDevice?: boolean;
   readonly title?: ListedTitle | undefined;
   /** See `Device`. */
   readonly part: string;
@@ -117,8 +123,10 @@ function holderOf(
   return own ?? (isFirstTaken ? candidates[0] : undefined);
 }
 
-export function toAccountStore({ id, name, title, isHidden, hasLeft, isExposed }: Listed): AccountStore {
-  return { id, name, title: title?.[0], hidden: isHidden, left: hasLeft === true, exposed: isExposed };
+export function toAccountStore({ id, name, title, isHidden, hasLeft, isOnDevice, isExposed }: Listed): AccountStore {
+  const left = hasLeft === true;
+  const remains = left && isOnDevice === true;
+  return { id, name, title: title?.[0], hidden: isHidden, left, remains, exposed: isExposed };
 }
 
 /** The view `account.stores`. */

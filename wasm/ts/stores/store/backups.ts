@@ -1,6 +1,8 @@
 /** `export`, `import` and `restore`: their order among the other calls of an opening. */
+
 import { unlessAborted } from '../../basics/abort.js';
 import { checkFile } from '../../basics/check.js';
+import { isShutOut } from '../../calls/access.js';
 import { checkRead, type ReadOptions } from '../../data/values/stored-file.js';
 import {
   applyBackup,
@@ -38,7 +40,8 @@ export async function exportBackup(internals: Internals, options: ExportOptions 
     await scrubDocuments(internals).catch(internals.reportError);
     return scheduler.callNow({ call: 'export' });
   });
-  return writeBackup(exported, files, checked);
+  // Nobody sends a file to a device that is shut out.
+  return writeBackup(exported, files, checked, !isShutOut(internals.status.current.access));
 }
 
 export async function importBackup(
