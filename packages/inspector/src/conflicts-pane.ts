@@ -73,7 +73,8 @@ export class ConflictsPane implements Pane {
           ({ value, by, at }, index) => html`<div class="version">
             <output>${show(value, 400)}</output>
             <p class="soft">${this.#session.nameOf(by)} ${dots.filter((dot) => dot.by === by).map(({ n }) => `#${n} `)}· ${time(at)}${index === 0 && !isDeleted ? ' · shown' : ''}</p>
-            ${canEdit ? html`<button aria-label="Keep ${show(value, 40)}" @click=${() => run(() => keep(value))}>Keep</button>` : nothing}
+            ${canEdit && isDeleted ? confirm('Bring back', 'Make a row without its other fields?', () => keep(value)) : nothing}
+            ${canEdit && !isDeleted ? html`<button aria-label="Keep ${show(value, 40)}" @click=${() => run(() => keep(value))}>Keep</button>` : nothing}
           </div>`,
         )}
       </div>

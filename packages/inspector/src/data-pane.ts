@@ -1,5 +1,5 @@
 // Rows and keys, a page at a time.
-import { type GossipStoreError, type Row, StoredFile } from '@gossipstore/core';
+import { confirmed, type GossipStoreError, type Row, StoredFile } from '@gossipstore/core';
 import { problemOf, storedRows } from '@gossipstore/core/inspect';
 import { html, nothing } from 'lit';
 import { keyed } from 'lit/directives/keyed.js';
@@ -12,6 +12,9 @@ import { type Store, setKeepingExpiry } from './store.js';
 const PAGE_ENTRIES = 50;
 const COLUMNS_MAX = 12;
 const FLASH_MS = 1_200;
+
+/** The fields in which a conflict is most likely to show in the app. */
+const PROSE_FIELDS = ['title', 'name', 'text'];
 
 /** A row, or a plain key as a row with the field `value`. */
 interface Entry {
@@ -108,8 +111,8 @@ export class DataPane implements Pane {
       event.preventDefault();
       const form = new FormData(event.target as HTMLFormElement);
       run(async () => {
-        const texts = fields.map((field, index) => ({ ...field, text: form.get(`${index}`) as string | null }));
-        const changed = texts.filter(({ text, json }) => text !== null && text !== json);
+        const inputs = fields.map((field, index) => ({ ...field, text: form.get(`${index}`) as string | null }));
+        const changed = inputs.filter(({ text, json }) => text !== null && text !== json);
         const name = String(form.get('name') ?? '');
         if (name && Object.hasOwn(entry.fields, name)) throw new Error(`there is a field ${name} already`);
         const values = [...changed, ...(name ? [{ name, text: form.get('value') }] : [])].map(
@@ -128,7 +131,8 @@ export class DataPane implements Pane {
       await navigator.clipboard.writeText(json ?? show(entry.fields, 1e6));
       return json ? 'Copied as JSON.' : 'Copied as it is shown. JSON cannot express all of it.';
     };
-    const text = fields.find(({ value }) => typeof value === 'string');
+    const texts = fields.filter(({ value }) => typeof value === 'string');
+    const text = texts.find(({ name }) => PROSE_FIELDS.includes(name)) ?? texts[0];
     return html`<form class="box" aria-label="Edit" @submit=${save}>
       <b>${entry.id}</b> ${entry.problem ? html`<p class="fault">The app does not see this row, because ${entry.problem}.</p>` : nothing}
       ${fields.map(
@@ -166,7 +170,8 @@ export class DataPane implements Pane {
     const { store } = this.#session;
     const { id, fields } = entry;
     const row = this.#collection ? await storedRows(store, this.#collection).get(id) : { value: await store.get(id) };
-    const present = (name: string) => (row as Entry['fields'] | undefined)?.[name];
+    if (!row) throw new Error('this row was deleted meanwhile, so nothing was written');
+    const present = (name: string) => (row as Entry['fields'])[name];
     const changed = names.filter((name) => toJson(present(name)) !== toJson(fields[name]));
     if (changed.length === 0) return;
     this.#selected = {
@@ -197,15 +202,19 @@ export class DataPane implements Pane {
     this.#selected = undefined;
   }
 
-  /** Writes a field here and at a peer that is offline for that moment. */
+  /**
+   * Changes a field at a peer that is offline for that moment, and then confirms its value here. So
+   * that value wins, and the app keeps a valid row whatever its schema says of the other.
+   */
   async #makeConflict(entry: Entry, name: string): Promise<string> {
     const peer = await this.#shell.peer();
     await peer.synced({ signal: AbortSignal.timeout(15_000) });
     await peer.disconnect();
     try {
       await this.#checkUnchanged(entry, [name]);
-      await this.#write(this.#session.store, entry, { [name]: `${entry.fields[name]} (here)` });
-      await this.#write(peer, entry, { [name]: `${entry.fields[name]} (peer)` });
+      const value = entry.fields[name];
+      await this.#write(peer, entry, { [name]: `${value} (peer)` });
+      await this.#write(this.#session.store, entry, { [name]: entry.row ? confirmed(value) : value });
     } finally {
       await peer.reconnect();
     }

@@ -65,7 +65,7 @@ export function fromJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Error(`${show(text, 30)} is not JSON; put a text in double quotes`);
+    throw new Error(`this is not JSON; write a text with its double quotes, as ${show(text, 30)}`);
   }
 }
 

@@ -65,7 +65,11 @@ function* lastingProblems(status: Status): Iterable<Problem> {
   }
   if (storage.problem)
     yield { title: 'Writes are not stored on this device', text: storage.problem, page: 'guides/offline.md' };
-  if (disconnected || access === 'signed-out') return;
+  if (access === 'removed' || access === 'left') {
+    const text = 'it keeps its data, and nobody takes its writes. It needs a new link';
+    yield { title: `This member ${access === 'left' ? 'has left' : 'was removed'}`, text, page: 'guides/members.md' };
+  }
+  if (disconnected || ['signed-out', 'removed', 'left'].includes(access)) return;
   if (files.problem) yield { title: 'Files get no copy', text: files.problem, page: 'guides/files.md' };
   for (const { address, state, error, refused, clockAheadMs } of relays) {
     const host = hostOf(address);
