@@ -1,4 +1,5 @@
 import type { GossipStore } from '@gossipstore/core';
+import { showArrival } from './page.js';
 
 /** The first contents of a store: rows by their collections, and plain keys. */
 interface Sample {
@@ -14,7 +15,7 @@ interface Sample {
 export async function seed(store: GossipStore<any>, { rows, keys }: Sample): Promise<void> {
   document.body.inert = false;
   // An invited device only seems empty: it gets the sample from the others.
-  if (!store.status.arrived) return;
+  if (!store.status.arrived) return showArrival(store);
   // Of two tabs that start together, the transaction lets only one write.
   await (store as GossipStore).transaction(async (tx) => {
     if (await tx.has('seeded')) return;

@@ -1,8 +1,18 @@
 // A shared task board.
-import { between, defineCollection, defineSchema, GossipStore, increment, type Row, typed } from '@gossipstore/core';
+import {
+  between,
+  defineCollection,
+  defineSchema,
+  GossipStore,
+  increment,
+  type Row,
+  type RowConflict,
+  typed,
+} from '@gossipstore/core';
 import { useField, useView } from '@gossipstore/core/react';
 import { type DragEvent, StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -13,7 +23,7 @@ const collections = {
   comments: defineCollection(typed<{ card: string; text: string }>()),
 };
 const schema = defineSchema({ collections, presence: typed<string>() });
-const store = await GossipStore.openLink(location, { name: 'tasks', relays, schema });
+const store = await GossipStore.openLink(location, { name: 'tasks', relays, schema }).catch(showFailure);
 await seed(store, sample);
 const cards = store.collection('cards');
 const comments = store.collection('comments');
@@ -26,14 +36,29 @@ function Board() {
     <StrictMode>
       <header>
         I am <input aria-label="My name" value={name} onChange={({ target }) => setName(target.value)} />
-        <button onClick={async () => navigator.clipboard.writeText(await store.link())}>Copy link</button>
+        <button onClick={({ target }) => copyLink(store, target)}>Copy link</button>
         <output>Online: {online.join(', ')}</output>
       </header>
       {['To do', 'Doing', 'Done'].map((column) => (
         <Column key={column} name={column} />
       ))}
+      <DeletedEdits />
     </StrictMode>
   );
+}
+
+/** A delete wins over a concurrent edit. The edit stays, and applies if the card comes back. */
+function DeletedEdits() {
+  const [edits, setEdits] = useState<RowConflict<typeof CARD>[]>([]);
+  const refresh = async () => setEdits((await cards.conflicts()).filter(({ deleted }) => deleted));
+  useEffect(() => cards.view().subscribe(refresh), []);
+  return edits.map(({ id, fields }) => (
+    <p key={id} role="alert" className="conflict">
+      A deleted card has an edit: {Object.values(fields).map(([first]) => `“${first?.value}” `)}
+      <button onClick={() => cards.insert({ id, column: 'To do', order: between() })}>Bring it back</button>{' '}
+      <button onClick={() => cards.delete(id).then(refresh)}>Discard</button>
+    </p>
+  ));
 }
 
 function Column({ name }: { name: string }) {
@@ -58,6 +83,8 @@ function Column({ name }: { name: string }) {
 
 function Card({ card }: { card: Row<typeof CARD> }) {
   const { id, done, likes, conflicts } = card;
+  // Nobody could choose between two positions, so the winner stays.
+  const { order: _, ...choices } = conflicts;
   const comment = (form: FormData) => void comments.insert({ card: id, text: String(form.get('text')) });
   return (
     <article draggable onDragStart={(event) => event.dataTransfer.setData('text', id)}>
@@ -65,7 +92,7 @@ function Card({ card }: { card: Row<typeof CARD> }) {
       <input placeholder="Title" {...useField(cards, card, 'title')} />
       <button onClick={() => cards.update(id, { likes: increment(1) })}>♥ {likes}</button>
       <button onClick={() => cards.delete(id)}>Delete</button>
-      {Object.entries(conflicts).flatMap(([field, versions]) =>
+      {Object.entries(choices).flatMap(([field, versions]) =>
         versions.map(({ value, by }) => (
           <button key={field + by} className="conflict" onClick={() => cards.update(id, { [field]: value })}>
             Keep {field} “{String(value)}”
@@ -80,7 +107,7 @@ function Card({ card }: { card: Row<typeof CARD> }) {
         ))}
       </ul>
       <form action={comment}>
-        <input name="text" placeholder="Comment" />
+        <input name="text" placeholder="Comment" required />
       </form>
     </article>
   );

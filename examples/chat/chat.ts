@@ -1,5 +1,6 @@
 // A chat with presence: it lists the people online, and marks those that are typing.
 import { defineSchema, GossipStore, typed } from '@gossipstore/core';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -15,7 +16,7 @@ const name = element<HTMLInputElement>('name');
 const text = element<HTMLInputElement>('text');
 
 const schema = defineSchema({ presence: typed<Me>() });
-const store = await GossipStore.openLink(location, { name: 'chat', relays, schema });
+const store = await GossipStore.openLink(location, { name: 'chat', relays, schema }).catch(showFailure);
 await seed(store, sample);
 const messages = store.collection<{ from: string; text: string }>('messages');
 
@@ -26,7 +27,10 @@ messages.view({ orderBy: '-id', limit: 100 }).subscribe((rows) => {
     line.textContent = `${from}: ${text}`;
     return line;
   });
+  // A person who has scrolled up to read stays there.
+  const isAtEnd = scrollY + innerHeight >= document.documentElement.scrollHeight - 40;
   element('messages').replaceChildren(...lines.reverse());
+  if (isAtEnd) scrollTo(0, document.documentElement.scrollHeight);
 });
 
 const publish = () => store.presence.set({ name: name.value, isTyping: text.value !== '' });
@@ -46,4 +50,4 @@ element('form').onsubmit = (event) => {
   publish();
 };
 
-element('link').onclick = async () => navigator.clipboard.writeText(await store.link());
+element('link').onclick = ({ target }) => copyLink(store, target);

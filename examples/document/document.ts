@@ -5,6 +5,7 @@ import { Editor } from '@tiptap/core';
 import Collaboration from '@tiptap/extension-collaboration';
 import CollaborationCaret from '@tiptap/extension-collaboration-caret';
 import StarterKit from '@tiptap/starter-kit';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -13,7 +14,7 @@ const element = <T extends HTMLElement>(id: string) => document.getElementById(i
 const name = element<HTMLInputElement>('name');
 
 const schema = defineSchema({ collections: { pages: defineCollection(typed<object>(), { docs: { body: yjs } }) } });
-const store = await GossipStore.openLink(location, { name: 'document', relays, schema });
+const store = await GossipStore.openLink(location, { name: 'document', relays, schema }).catch(showFailure);
 await seed(store, sample);
 const pages = store.collection('pages');
 await pages.insert({ id: 'main' }, { ifMissing: true });
@@ -41,4 +42,4 @@ const editor = new Editor({
 });
 name.oninput = () => editor.commands.updateUser(user());
 element('bold').onclick = () => editor.chain().focus().toggleBold().run();
-element('link').onclick = async () => navigator.clipboard.writeText(await store.link());
+element('link').onclick = ({ target }) => copyLink(store, target);

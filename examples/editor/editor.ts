@@ -6,6 +6,7 @@ import { yjs } from '@gossipstore/core/yjs';
 import { basicSetup, EditorView } from 'codemirror';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { UndoManager } from 'yjs';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -14,7 +15,7 @@ const element = <T extends HTMLElement>(id: string) => document.getElementById(i
 const name = element<HTMLInputElement>('name');
 
 const schema = defineSchema({ collections: { pages: defineCollection(typed<object>(), { docs: { body: yjs } }) } });
-const store = await GossipStore.openLink(location, { name: 'text', relays, schema });
+const store = await GossipStore.openLink(location, { name: 'text', relays, schema }).catch(showFailure);
 await seed(store, sample);
 const pages = store.collection('pages');
 await pages.insert({ id: 'main' }, { ifMissing: true });
@@ -38,4 +39,4 @@ new EditorView({
 const publish = () => awareness.setLocalStateField('user', { name: name.value });
 publish();
 name.oninput = publish;
-element('link').onclick = async () => navigator.clipboard.writeText(await store.link());
+element('link').onclick = ({ target }) => copyLink(store, target);

@@ -1,7 +1,9 @@
 // A poll. Votes are counters, so votes of several people at the same time add up.
 import { defineCollection, defineSchema, GossipStore, increment, typed } from '@gossipstore/core';
 import { useView } from '@gossipstore/core/react';
+import { useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -10,7 +12,7 @@ const schema = defineSchema({
   collections: { options: defineCollection(typed<{ text: string; votes: number }>(), { defaults: { votes: 0 } }) },
   keys: typed<{ question: string }>(),
 });
-const store = await GossipStore.openLink(location, { name: 'poll', relays, schema });
+const store = await GossipStore.openLink(location, { name: 'poll', relays, schema }).catch(showFailure);
 await seed(store, sample);
 const options = store.collection('options');
 
@@ -21,7 +23,7 @@ function Poll() {
   const add = (form: FormData) => void options.insert({ text: String(form.get('text')) });
   return (
     <>
-      <button onClick={async () => navigator.clipboard.writeText(await store.link())}>Copy link</button>
+      <button onClick={({ target }) => copyLink(store, target)}>Copy link</button>
       <h1>
         <input
           aria-label="Question"
@@ -30,6 +32,7 @@ function Poll() {
           onChange={({ target }) => store.set('question', target.value)}
         />
       </h1>
+      <Versions question={question} />
       {rows.map(({ id, text, votes }) => (
         <p key={id}>
           <button onClick={() => options.update(id, { votes: increment(1) })}>{text}</button>{' '}
@@ -37,10 +40,29 @@ function Poll() {
         </p>
       ))}
       <form action={add}>
-        <input name="text" placeholder="Option" />
+        <input name="text" placeholder="Option" required />
       </form>
     </>
   );
+}
+
+/** Offers the questions that two people have written without knowing of each other. */
+function Versions({ question }: { question: string }) {
+  const [siblings, setSiblings] = useState<Awaited<ReturnType<typeof read>>>();
+  const read = () => store.getSiblings('question');
+  const refresh = () => void read().then(setSiblings);
+  useEffect(() => {
+    refresh();
+    store.addEventListener('conflict', refresh);
+    return () => store.removeEventListener('conflict', refresh);
+  }, [question]);
+  if (!siblings || siblings.values.length < 2) return null;
+  const keep = (value: string) => store.set('question', value, { context: siblings.context }).then(refresh);
+  return siblings.values.map(({ value, by }) => (
+    <button key={by} className="conflict" onClick={() => keep(value)}>
+      Keep “{value}”
+    </button>
+  ));
 }
 
 createRoot(document.getElementById('root') as HTMLElement).render(<Poll />);

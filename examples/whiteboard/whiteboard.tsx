@@ -6,11 +6,12 @@ import type { ExcalidrawElement as Shape } from '@excalidraw/excalidraw/element/
 import type { ExcalidrawImperativeAPI } from '@excalidraw/excalidraw/types';
 import { GossipStore } from '@gossipstore/core';
 import { createRoot } from 'react-dom/client';
+import { copyLink, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
 
-const store = await GossipStore.openLink(location, { name: 'whiteboard', relays });
+const store = await GossipStore.openLink(location, { name: 'whiteboard', relays }).catch(showFailure);
 await seed(store, sample);
 const shapes = store.collection('shapes');
 
@@ -22,6 +23,11 @@ function share(board: ExcalidrawImperativeAPI) {
       for (const { version, versionNonce, updated, ...fields } of elements) {
         if (sharedVersions.get(fields.id) !== version) tx.collection('shapes').upsert(fields.id, fields);
         sharedVersions.set(fields.id, version);
+      }
+      // Opening a file replaces the scene, and does not mark the former shapes as deleted.
+      const shown = new Set(elements.map(({ id }) => id));
+      for (const id of sharedVersions.keys()) {
+        if (!shown.has(id) && sharedVersions.delete(id)) tx.collection('shapes').upsert(id, { isDeleted: true });
       }
     });
   });
@@ -49,7 +55,7 @@ createRoot(document.getElementById('root') as HTMLElement).render(
     excalidrawAPI={shareWhenLoaded}
     UIOptions={{ tools: { image: false } }}
     renderTopRightUI={() => (
-      <button className="sidebar-trigger" onClick={async () => navigator.clipboard.writeText(await store.link())}>
+      <button className="sidebar-trigger" onClick={({ target }) => copyLink(store, target)}>
         Copy link
       </button>
     )}

@@ -4,7 +4,7 @@ import type { BrowserContext, Locator, Page } from '@playwright/test';
 import { SITE } from '../../scripts/build.mjs';
 import { serve } from '../../scripts/serve.mjs';
 import { isAboutLostConnection } from './browsers.ts';
-import { test as base, expect } from './world.ts';
+import { test as base, expect, type Relay } from './world.ts';
 
 declare global {
   interface Window {
@@ -64,4 +64,13 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
 export async function replace(input: Locator, text: string): Promise<void> {
   await input.selectText();
   await input.pressSequentially(text);
+}
+
+/** Runs `edit` while nobody reaches anybody. The reload ends the direct link of a page. */
+export async function apart(relay: Relay, page: Page, edit: () => Promise<void>): Promise<void> {
+  await relay.stop();
+  await page.reload();
+  await page.locator('body:not([inert])').waitFor({ state: 'attached' });
+  await edit();
+  await relay.start();
 }

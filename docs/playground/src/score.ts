@@ -5,9 +5,9 @@ const idOf = ({ author, n }: Dot) => `${author} ${n}`;
 
 export class Score {
   made = 0;
-  /** The writes that nobody has replaced after seeing them. */
-  readonly #expected = new Set<string>();
-  /** The writes that were ever a sibling behind the winner. */
+  /** The writes that nobody has replaced after seeing them, each with its key. */
+  readonly #expected = new Map<string, string>();
+  /** The writes that were ever a sibling behind the winner, or were followed by an unaware delete. */
   readonly #outranked = new Set<string>();
   /** Each like, with the number that it would have written as `likes + 1`. */
   readonly #likes: { readonly dot: Dot; readonly total: number }[] = [];
@@ -18,10 +18,12 @@ export class Score {
   }
 
   /** Takes the dots of a key at its writer, before and after a write. */
-  onWrite(before: readonly Dot[], after: readonly Dot[]): void {
+  onWrite(key: string, before: readonly Dot[], after: readonly Dot[]): void {
     this.made += 1;
     for (const dot of before) this.#expected.delete(idOf(dot));
-    for (const dot of after) this.#expected.add(idOf(dot));
+    for (const dot of after) this.#expected.set(idOf(dot), key);
+    if (after.length > 0) return;
+    for (const [id, other] of this.#expected) if (other === key) this.#outranked.add(id);
   }
 
   /** Takes the dot of a like, and the version vector of its writer. */
@@ -34,6 +36,6 @@ export class Score {
   onState(texts: readonly (readonly Dot[])[], counters: readonly (readonly Dot[])[]): void {
     for (const dot of texts.flatMap((dots) => dots.slice(1))) this.#outranked.add(idOf(dot));
     const live = new Set([...texts, ...counters].flat().map(idOf));
-    this.lost = [...this.#expected].filter((id) => !live.has(id)).length;
+    this.lost = [...this.#expected.keys()].filter((id) => !live.has(id)).length;
   }
 }

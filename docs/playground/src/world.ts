@@ -142,7 +142,7 @@ export class World {
     // To delete a missing key is no write.
     if (!dot) return;
     if (key === 'item/0') this.score.made += dot.n - (seen.find(({ author }) => author === dot.author)?.n ?? 0);
-    else this.score.onWrite(before, await dots(store, key));
+    else this.score.onWrite(key, before, await dots(store, key));
     if (key === 'likes') this.score.onLike(dot, seen);
     this.writes.push({ at: this.network.now, person, label, dot });
     this.log.push(`${NAMES[person]} writes: ${label}.`);

@@ -1,6 +1,6 @@
 // The example in `examples/board`, used by two people.
 import type { Page } from '@playwright/test';
-import { replace, test } from '../example.ts';
+import { apart, replace, test } from '../example.ts';
 import { expect } from '../world.ts';
 
 const title = (page: Page) => page.getByPlaceholder('Title');
@@ -28,9 +28,10 @@ test('two people edit one board', async ({ openExample, browsers }) => {
   await expect(title(ann)).toHaveValue('Buy oat milk');
   await ann.getByPlaceholder('Notes').click();
   for (const page of [ann, ben]) {
-    await expect(keepButtons(page)).toHaveText([/Buy oat milk/, /Buy cheese/]);
+    for (const hasText of ['Buy oat milk', 'Buy cheese'])
+      await expect(keepButtons(page).filter({ hasText })).toBeVisible();
   }
-  await keepButtons(ben).first().click();
+  await keepButtons(ben).filter({ hasText: 'Buy oat milk' }).click();
   for (const page of [ann, ben]) {
     await expect(keepButtons(page)).toHaveCount(0);
     await expect(title(page)).toHaveValue('Buy oat milk');
@@ -48,4 +49,21 @@ test('two people edit one board', async ({ openExample, browsers }) => {
     await ann.getByRole('article').dragTo(ann.getByRole('region', { name: 'Done' }));
     await expect(ben.getByRole('region', { name: 'Done' }).getByRole('article')).toHaveCount(1);
   }
+});
+
+test('an edit of a deleted card is offered to its author', { tag: '@gate' }, async ({ openExample, relay }) => {
+  const { ann, follow } = await openExample('board');
+  const ben = await follow();
+  const doing = (page: Page) => page.getByRole('region', { name: 'Doing' });
+  await expect(doing(ben).getByRole('article')).toHaveCount(1);
+  await apart(relay, ben, async () => {
+    await doing(ann).getByRole('button', { name: 'Delete' }).click();
+    await replace(doing(ben).getByPlaceholder('Title'), 'Call the band');
+    await ben.getByLabel('My name').click();
+  });
+  await expect(ben.getByRole('alert')).toContainText('Call the band', { timeout: 45_000 });
+  await ben.screenshot({ path: test.info().outputPath('deleted.png') });
+  await ben.getByRole('button', { name: 'Bring it back' }).click();
+  await expect(title(ann).first()).toHaveValue('Call the band');
+  for (const page of [ann, ben]) await expect(page.getByRole('alert')).toHaveCount(0);
 });

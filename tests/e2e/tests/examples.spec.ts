@@ -1,6 +1,6 @@
 // The small examples, each used by two people.
 import type { Page } from '@playwright/test';
-import { replace, test } from '../example.ts';
+import { apart, replace, test } from '../example.ts';
 import { asNodeMember } from '../node-member.ts';
 import { expect } from '../world.ts';
 
@@ -30,6 +30,33 @@ test('poll: votes of two people add up', { tag: '@gate' }, async ({ openExample 
   const vote = (page: Page) => page.getByRole('button', { name: 'Soup' }).click();
   await Promise.all([vote(ann), vote(ben), vote(ben)]);
   for (const page of [ann, ben]) await expect(page.getByLabel('Soup')).toHaveAttribute('value', '3');
+});
+
+test('poll: two questions are both offered', { tag: '@gate' }, async ({ openExample, relay }) => {
+  const { ann, follow } = await openExample('poll');
+  const ben = await follow();
+  await expect(ben.getByLabel('Question')).toHaveValue('What shall we eat?');
+  await apart(relay, ben, async () => {
+    await replace(ann.getByLabel('Question'), 'Lunch?');
+    await replace(ben.getByLabel('Question'), 'Dinner?');
+  });
+  const choices = (page: Page) => page.getByRole('button', { name: /^Keep/ });
+  for (const page of [ann, ben]) await expect(choices(page)).toHaveText([/Dinner/, /Lunch/], { timeout: 45_000 });
+  await ann.screenshot({ path: test.info().outputPath('questions.png') });
+  await choices(ann).last().click();
+  await expect(ben.getByLabel('Question')).toHaveValue('Lunch?');
+  for (const page of [ann, ben]) await expect(choices(page)).toHaveCount(0);
+});
+
+test('a link that is cut off shows the reason', { tag: '@gate' }, async ({ openExample, newContext }) => {
+  const { ann, follow } = await openExample('chat');
+  await follow();
+  const context = await newContext({ viewport: { width: 360, height: 740 } });
+  const page = await context.newPage();
+  await page.goto((await ann.evaluate(() => window.copied as string)).slice(0, -12));
+  await expect(page.getByRole('alert')).toContainText('cut off');
+  await page.screenshot({ path: test.info().outputPath('cut-off.png') });
+  await context.close();
 });
 
 /** Returns the text of the editor without the names at the cursors of others. */
@@ -90,6 +117,7 @@ test('document: two people format one text, online and offline', { tag: '@gate' 
   await replace(ben.getByLabel('My name'), 'Ben');
   await text(ben).press('Home');
   await expect(ann.locator('.collaboration-carets__label')).toHaveText('Ben');
+  expect((await ann.locator('.collaboration-carets__label').boundingBox())?.width).toBeLessThan(80);
   await ben.context().setOffline(true);
   await ben.keyboard.type('She says ');
   await text(ann).press('End');
@@ -178,4 +206,22 @@ test('whiteboard: one moves a shape while another colours it offline', { tag: '@
   for (const page of [ann, ben]) await expect.poll(() => shapesOf(page)).toMatchObject(expected);
   await ann.reload();
   await expect.poll(() => shapesOf(ann)).toMatchObject(expected);
+});
+
+test('whiteboard: an opened file replaces the drawing of both', { tag: '@gate' }, async ({ openExample }) => {
+  const { ann, follow } = await openExample('whiteboard');
+  const ben = await follow();
+  await ben.locator('canvas.interactive').click();
+  await expect.poll(() => shapesOf(ben)).toHaveLength(4);
+  const elements = [{ id: 'opened', type: 'diamond', x: 400, y: 200, width: 90, height: 90 }];
+  const dataTransfer = await ann.evaluateHandle(
+    (scene) => {
+      const transfer = new DataTransfer();
+      transfer.items.add(new File([scene], 'scene.excalidraw', { type: 'application/json' }));
+      return transfer;
+    },
+    JSON.stringify({ type: 'excalidraw', version: 2, elements }),
+  );
+  await ann.locator('.excalidraw').first().dispatchEvent('drop', { dataTransfer });
+  await expect.poll(() => shapesOf(ben)).toMatchObject([{ type: 'diamond' }]);
 });
