@@ -1,6 +1,7 @@
 // Every change of this device's account: creating it, signing in and out, and keeping boards in it.
 import { GossipStore, GossipStoreError } from '@gossipstore/core';
 import { Account, type SignInOptions, type SignOutOptions } from '@gossipstore/core/account';
+import { connect } from '@gossipstore/core/testing';
 import { addressOf, hasAccount, OWN_BOARD, phoneNameOf, relaysOf, type Settings, setHasAccount } from '../page/open.js';
 import { reopen, reopenAfter } from '../page/reopen.js';
 import { forgetTitles } from '../page/titles.js';
@@ -81,10 +82,22 @@ export function signOut(account: Account, options: SignOutOptions): Promise<void
 type Shown = Pick<GossipStore, 'id' | 'name'>;
 
 async function adopt(account: Account, name: string): Promise<void> {
+  await mergePhone(name);
   const { id } = await account.adopt(name);
   // Ben's phone is a member outside the account. It would keep a copy after signing out, and its
   // key after a lock-out.
   await GossipStore.forget(phoneNameOf(id), { discard: true });
+}
+
+/** Gives a board the edits that Ben's phone has made in flight mode. */
+async function mergePhone(name: string): Promise<void> {
+  await using board = await GossipStore.open(name);
+  if (!(await GossipStore.list()).some((stored) => stored.name === phoneNameOf(board.id))) return;
+  await using phone = await GossipStore.open(phoneNameOf(board.id));
+  if (phone.status.pending === 0 || phone.status.access !== 'writer') return;
+  await phone.reconnect();
+  const separate = await connect(board, phone);
+  await phone.synced({ peers: 1, signal: AbortSignal.timeout(10_000) }).finally(separate);
 }
 
 /** A board gets another name if the account has one with its name already. */

@@ -4,7 +4,8 @@ import { Trash2 } from 'lucide-react';
 import { useEffect, useState } from 'react';
 import type { Board, Card } from '../data/board.js';
 import { Dialog } from '../page/dialog.js';
-import { showToast } from '../page/toasts.js';
+import { Question } from '../page/question.js';
+import { showError, showToast } from '../page/toasts.js';
 import { plural } from '../page/words.js';
 import { titleOf } from './card-parts.js';
 import { nameOf, useBoard } from './context.js';
@@ -40,16 +41,34 @@ export function Bin() {
               </button>
             </p>
           ))}
-          {cards.length === 0 ? (
-            <p className="hint">There are none.</p>
-          ) : (
-            <button type="button" className="button" onClick={() => board.erase(cards)}>
-              Erase these for everybody
-            </button>
-          )}
+          {cards.length === 0 ? <p className="hint">There are none.</p> : <Erase cards={cards} />}
         </Dialog>
       )}
     </>
+  );
+}
+
+function Erase({ cards }: { cards: readonly Card[] }) {
+  const board = useBoard();
+  // The question is about the cards of its moment, although others may delete more.
+  const [asked, setAsked] = useState<readonly Card[]>();
+  if (!asked) {
+    return (
+      <button type="button" className="button" onClick={() => setAsked(cards)}>
+        Erase these for everybody
+      </button>
+    );
+  }
+  const erased = asked.filter(({ id }) => cards.some((card) => card.id === id));
+  const text = `Erase ${plural(erased.length, 'card')} with notes and checklists?`;
+  return (
+    <p className="row" role="alert">
+      <Question
+        asked={{ text, label: 'Erase', change: () => board.erase(erased) }}
+        run={(change) => change.catch(showError)}
+        onEnd={() => setAsked(undefined)}
+      />
+    </p>
   );
 }
 

@@ -9,6 +9,7 @@ import { CardEditor, TitleField } from './card-editor.js';
 import { Cover, isShort, Tags, titleOf } from './card-parts.js';
 import { Checklist } from './checklist.js';
 import { useBoard, useCanEdit, useDelivery, usePerson } from './context.js';
+import { CoverVersions } from './cover-versions.js';
 import { Photo } from './photo.js';
 import { Cursors, cursorHandlers } from './presence.js';
 import { Versions } from './versions.js';
@@ -57,7 +58,8 @@ export const CardView = memo((props: Props) => {
   const canEdit = useCanEdit();
   const { ref } = useSortable({ id, index, group: day, data, disabled: !canEdit });
   const { data: items = [] } = useView(board.itemsOf(id));
-  const note = useText(card.note).data?.slice(0, EXCERPT_CHARS).trim() ?? '';
+  // A reader cannot open the card, and so sees the whole note here.
+  const note = (useText(card.note).data ?? '').slice(0, canEdit ? EXCERPT_CHARS : undefined).trim();
   const { isOffline } = useDelivery();
   const [unsentCards, unsentItems] = useView([board.cards.unsent(), board.items.unsent()]);
   // Online, each edit is unsent for a second, and the mark would only flicker.
@@ -71,7 +73,7 @@ export const CardView = memo((props: Props) => {
   };
   const states = {
     open: isOpen,
-    conflict: conflicts.title,
+    conflict: conflicts.title ?? conflicts.cover,
     unsent: isUnsent,
     news: isNews,
     held: heldBy,
@@ -118,6 +120,7 @@ export const CardView = memo((props: Props) => {
             onKeepAll={(titles) => board.keepAll(card, titles).then(focusTitle)}
           />
         )}
+        <CoverVersions card={card} />
         <Checklist card={id} items={items} isEditing={isOpen} />
         {isOpen && <CardEditor card={card} onMove={(day) => actions.move(card, day, 0)} onClose={close} />}
         {!isOpen && !isShort(note) && <p className="note">{note}</p>}

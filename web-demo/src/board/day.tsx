@@ -33,8 +33,9 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
   }));
   const showUpTo = async (limit: number) => {
     const view = board.cardsOf(day, limit + 1);
-    await view.ready;
+    const cards = await view.ready;
     setWindow({ limit, view });
+    return cards;
   };
   const { data: stored = view.current } = useView(view);
   const slots = new Map(stored.slice(0, limit).map((card) => [card.id, { card, place: card.place }]));
@@ -50,8 +51,9 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
   const data = useMemo(() => ({ day, before: last, after: hidden }), [day, last, hidden]);
   const { ref } = useDroppable({ id: `day ${day}`, data, collisionPriority: CollisionPriority.Low });
   const add = async () => {
-    if (stored.length >= limit) await showUpTo(limit + 1);
-    const place = placeBetween(day, last, hidden);
+    // The new card goes to the end of the day, so all before it have to be shown.
+    const all = stored.length >= limit ? await showUpTo((view.total ?? limit) + 1) : stored;
+    const place = placeBetween(day, all.at(-1)?.place);
     actions.open({ id: board.cards.insert({ place }).id, place });
   };
   return (

@@ -1,4 +1,4 @@
-import { useStatus } from '@gossipstore/core/react';
+import { useStatus, useView } from '@gossipstore/core/react';
 import { Check, Clock, Eye, Lock, Plane, TriangleAlert } from 'lucide-react';
 import { describeProblem, describeWhereabouts } from '../page/words.js';
 import { useBoard, useCanEdit, useDelivery, useNameOf } from './context.js';
@@ -13,7 +13,10 @@ const ICONS = {
 };
 
 export function WhereaboutsLine() {
-  const parts = describeWhereabouts(useStatus(useBoard().store), useDelivery().behind, useNameOf());
+  const { store } = useBoard();
+  const { data: members = [] } = useView(store.members);
+  const behind = useDelivery().behind.filter((by) => by !== store.me && members.some(({ id }) => id === by));
+  const parts = describeWhereabouts(useStatus(store), behind, useNameOf());
   if (!useCanEdit()) return null;
   return (
     <p className="whereabouts">

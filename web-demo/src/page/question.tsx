@@ -1,4 +1,4 @@
-// Asks before a change of people that cannot be taken back.
+// Asks before a change that cannot be taken back.
 
 /** Runs a change, and says why it has failed. */
 export type Change = (change: Promise<unknown>) => void;

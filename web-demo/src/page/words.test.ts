@@ -22,7 +22,10 @@ it.each<[object, string]>([
   [{ peers: [...'ABCDE'].map((name) => peer(name)) }, 'with C; with 2 more'],
   [{ storage: { kind: 'indexeddb', problem: 'full' } }, 'not saved on this device'],
   [{ files: { pending: 2 } }, 'mailbox; 2 photos still to go out'],
-  [DOWN, 'on this device; not in the mailbox yet'],
+  [{ ...DOWN, sync: 'offline' }, 'on this device; not in the mailbox yet'],
+  [{ ...DOWN, peers: [peer('Cleo')] }, 'with Cleo; not in the mailbox yet'],
+  [DOWN, 'on this device; saved elsewhere'],
+  [{ ...DOWN, inMailbox: true }, 'on this device; in the encrypted mailbox'],
 ])('says where the changes are: %j', (changes, expected) => {
   const parts = describeWhereabouts(statusWith(changes), [], (by) => by);
   expect(parts.map(([, text]) => text).join('; ')).toContain(expected);
@@ -40,6 +43,10 @@ it.each<[object, boolean, string | undefined]>([
   [{ relays: [{ state: 'connected', clockAheadMs: 1e8 }] }, true, 'The clock of this device may be wrong.'],
 ])('names the worst problem: %j, online: %s', (changes, isOnline, title) => {
   expect(describeProblem(statusWith(changes), isOnline)?.title).toBe(title);
+});
+
+it.each(['removed', 'left', 'reader'])('tells a person who is %s of changes that nobody takes', (access) => {
+  expect(describeProblem(statusWith({ access, writesRejected: true }), true)?.text).toContain('this device only');
 });
 
 it('has words for any error, and for the times of any clock', () => {

@@ -76,7 +76,7 @@ const NAMED_PEERS_MAX = 3;
 
 /** @param behind the people who have left before this device's last change */
 export function describeWhereabouts(
-  { storage, peers, mailboxes, files }: Status,
+  { storage, peers, mailboxes, files, inMailbox, sync }: Status,
   behind: readonly string[],
   nameOf: (by: string) => string,
 ): Whereabouts[] {
@@ -93,8 +93,11 @@ export function describeWhereabouts(
   }
   const more = known.slice(NAMED_PEERS_MAX).filter(([, { inSync }]) => inSync).length;
   if (more > 0) parts.push(['saved', `with ${more} more`]);
-  if (mailboxes.some(({ state }) => state === 'saved')) parts.push(['encrypted', 'in the encrypted mailbox']);
+  if (inMailbox || mailboxes.some(({ state }) => state === 'saved'))
+    parts.push(['encrypted', 'in the encrypted mailbox']);
   else if (mailboxes.some(({ state }) => state !== 'waiting')) parts.push(['waiting', 'going to the mailbox']);
+  // After a reload, the store may know only that there is a copy.
+  else if (mailboxes.length > 0 && sync === 'saved' && peers.length === 0) parts.push(['saved', 'saved elsewhere']);
   else if (mailboxes.length > 0) parts.push(['waiting', 'not in the mailbox yet']);
   if (files.pending > 0) parts.push(['waiting', `${plural(files.pending, 'photo')} still to go out`]);
   if (behind.length > 0)
@@ -111,11 +114,13 @@ export interface Problem {
 /** Returns the worst lasting problem. */
 export function describeProblem(status: Status, isOnline: boolean, me = ''): Problem | undefined {
   const { storage, relays, mailboxes, peers, pending, disconnected, access } = status;
+  const isCutOff = status.writesRejected || (pending > 0 && (access === 'removed' || access === 'left'));
+  const rejected = isCutOff ? `${ERRORS.WritesRejected} ` : '';
   if (access === 'removed') {
     return {
       kind: 'fault',
       title: 'You were removed from this board.',
-      text: 'You see it as it was then. A new link lets you in again.',
+      text: `${rejected}You see it as it was then. A new link lets you in again.`,
     };
   }
   if (access === 'signed-out') {
@@ -123,7 +128,7 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     return { kind: 'fault', title: 'Another device has signed this one out.', text };
   }
   if (access === 'left')
-    return { kind: 'viewing', title: 'You have left this board.', text: 'You see it as it was then.' };
+    return { kind: 'viewing', title: 'You have left this board.', text: `${rejected}You see it as it was then.` };
   if (access === 'waiting') {
     return { kind: 'waiting', title: 'An admin has to let you in.', text: `Tell them your code: ${me}` };
   }
@@ -169,7 +174,11 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     return { kind: 'waiting', title: 'The clock of this device may be wrong.', text: 'Times may be shown wrongly.' };
   }
   if (access === 'reader')
-    return { kind: 'viewing', title: 'You can view this board.', text: 'Ask an admin if you want to edit it.' };
+    return {
+      kind: 'viewing',
+      title: 'You can view this board.',
+      text: `${rejected}Ask an admin if you want to edit it.`,
+    };
   return undefined;
 }
 

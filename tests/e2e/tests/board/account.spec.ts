@@ -27,7 +27,10 @@ test('boards follow a person to a second device, survive a lock-out, and return 
   });
 
   await test.step('the board moves into a new account', async () => {
+    await laptop.phone.root.getByRole('switch', { name: 'Flight mode' }).click();
+    await laptop.phone.rename('Tile museum', 'Tiles in flight');
     phrase = await keepBoards(laptop, 'Your passkey is ready');
+    await expect(laptop.page.locator('[data-card]', { hasText: 'Tiles in flight' })).toHaveCount(1);
     expect(requests.filter((url) => ACCOUNT_CODE.test(url))).not.toEqual([]);
     await expect(boardsOf(laptop)).toHaveText([/Porto.*Owner/]);
     await expect(dialogOf(laptop)).not.toContainText('Only on this device');

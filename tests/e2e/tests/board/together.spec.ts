@@ -142,6 +142,8 @@ test('a card that is edited while it is deleted comes back whole, unless it is e
   await ada.delete('Pack light');
   await cleo.button('1 deleted card').click();
   await cleo.button('Erase these for everybody').click();
+  await expect(cleo.page.getByText('Erase 1 card with notes and checklists?')).toBeVisible();
+  await cleo.button('Erase').click();
   await expect(ada.button('1 deleted card')).toHaveCount(0);
   await expect.poll(() => ada.page.evaluate(() => window.gossipstore?.store.collection('items').count())).toBe(0);
 });
