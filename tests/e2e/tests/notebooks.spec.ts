@@ -132,3 +132,75 @@ test('values of wrong types cost one note, until that is repaired @gate', async 
   await ada.shows(NOTES, 'Repaired note', 'Welcome');
   await ada.shows('.list .banner, .toast');
 });
+
+/** Writes a note while the device is cut off from the others, and returns to the list. */
+async function writeApart(device: Device, title: string, meanwhile: () => Promise<void>): Promise<void> {
+  const page: Page = device.driver.tab();
+  await device.untilCached();
+  await page.context().setOffline(true);
+  await page.reload();
+  await device.press(title);
+  await device.type('Title', 'Unsent');
+  await device.append('only here');
+  await device.shows(NOTES, expect.stringContaining('Unsent'), ...(title === 'New note' ? ['Welcome'] : []));
+  await meanwhile();
+  await page.context().setOffline(false);
+}
+
+for (const verb of ['Delete', 'Leave']) {
+  test(`${verb} on one device keeps the unsent note of another readable @gate`, async ({ deployment, open }) => {
+    const [ada, laptop, tablet] = [await open('Ada'), await open('Will'), await open('tablet')];
+    if (verb === 'Leave') await ada.signUp(deployment.url);
+    const phrase = await laptop.signUp(verb === 'Leave' ? await invite(ada) : deployment.url);
+    if (verb === 'Leave') await laptop.press('Join');
+    await laptop.untilSynced();
+    await tablet.driver.goto(deployment.url);
+    await tablet.press('I have an account');
+    await tablet.type('Recovery phrase', phrase);
+    await tablet.press('Sign in');
+    await tablet.shows(NOTES, 'Welcome');
+    await tablet.untilSynced();
+    await writeApart(tablet, 'New note', async () => {
+      await laptop.press('Notebook settings', `${verb} notebook`, `${verb} on all my devices`);
+      await laptop.shows(NOTEBOOKS);
+    });
+    const page: Page = tablet.driver.tab();
+    await expect(page.getByText('You have left or deleted this notebook.')).toBeVisible({ timeout: 45_000 });
+    await page.reload();
+    await tablet.shows('.ql-editor', 'only here');
+    await review(tablet, 'remains');
+    await page.setViewportSize(SMALL_PHONE.viewport);
+    await tablet.press('Back to the list');
+    await review(tablet, 'remains-phone');
+    const download = page.waitForEvent('download');
+    await tablet.press('Export');
+    const exported = await (await download).path();
+    await tablet.press('Remove', 'Remove from this device');
+    await tablet.shows(NOTEBOOKS);
+    await tablet.press('New notebook');
+    await tablet.type('Name', 'Rescued');
+    await tablet.type('Start from an export (optional)', exported);
+    await tablet.press('Create', 'Unsent');
+    await tablet.shows('.ql-editor', 'only here');
+    for (const device of [laptop, tablet]) await device.shows('.toast');
+  });
+}
+
+test('a note that is deleted forever during an edit can be recovered @gate', async ({ deployment, open }) => {
+  const [ada, will] = [await open('Ada'), await open('Will')];
+  await ada.signUp(deployment.url);
+  await will.signUp(await invite(ada));
+  await will.press('Join');
+  await will.shows(NOTES, 'Welcome');
+  await will.untilSynced();
+  await writeApart(will, 'Welcome', async () => {
+    await ada.press('Welcome', 'Delete', 'Delete forever', 'Delete for all members');
+    await ada.shows(NOTES);
+  });
+  await will.shows('.list .banner p', 'One note was deleted during an edit.');
+  await review(will, 'orphaned');
+  await will.press('Recover');
+  await ada.press('WelcomeUnsent');
+  await ada.shows('.ql-editor', expect.stringContaining('only here'));
+  for (const device of [will, ada]) await device.shows('.list .banner');
+});

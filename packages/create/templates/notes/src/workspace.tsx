@@ -4,7 +4,7 @@ import { Search } from 'lucide-react';
 import { useEffect, useState } from 'react';
 import { AccountBanner } from './account/account-banner';
 import { AccountMenu } from './account/account-menu';
-import { openNotebook } from './data/account';
+import { isArchived, openNotebook } from './data/account';
 import { NotePane } from './note/note-pane';
 import { JoinDialog } from './notebook/join-dialog';
 import { NotebookList } from './notebook/notebook-list';
@@ -19,11 +19,11 @@ export function Workspace({ account }: { account: Account }) {
   const [query, setQuery] = useState('');
 
   // All notebooks stay open, so that they sync and can be searched.
-  const listed = useView(account.stores).data?.filter(({ left }) => !left) ?? [];
+  const listed = useView(account.stores).data?.filter(({ left, remains }) => !left || remains) ?? [];
   const names = listed.map(({ name }) => name);
   const opened = useStore(names, (name) => openNotebook(account, name));
   const entries = listed.map((entry, index) => ({ ...entry, ...opened[index] }));
-  const current = entries.find(({ id, hidden }) => (route.notebook ? id === route.notebook : !hidden));
+  const current = entries.find((entry) => (route.notebook ? entry.id === route.notebook : !isArchived(entry)));
   const notebook = current?.data;
 
   // A photo is shown at once, but takes a moment to reach the disk.

@@ -1,14 +1,19 @@
 // The page of a device that has scanned the code of `add-device.tsx`.
 import { GossipStoreError } from '@gossipstore/core';
 import { Account } from '@gossipstore/core/account';
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
 import { accountOptions } from '../data/account';
 import { Form } from '../ui/form';
 import { hrefOf } from '../ui/route';
 
 export function DevicePage({ isSignedIn }: { isSignedIn: boolean }) {
   // `signIn` removes the link from the address.
-  const [link] = useState(location.href);
+  const [link, setLink] = useState(location.href);
+  useEffect(() => {
+    const takeNewLink = () => location.hash.startsWith('#device=') && setLink(location.href);
+    addEventListener('hashchange', takeNewLink);
+    return () => removeEventListener('hashchange', takeNewLink);
+  }, []);
   const [words, setWords] = useState<readonly string[]>();
 
   async function signIn() {

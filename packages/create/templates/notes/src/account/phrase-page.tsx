@@ -16,6 +16,12 @@ export function useUnconfirmedPhrase() {
     () => (phrase === null ? localStorage.removeItem(UNCONFIRMED) : localStorage.setItem(UNCONFIRMED, '')),
     [phrase],
   );
+  // Another tab may have the phrase, and confirm it.
+  useEffect(() => {
+    const follow = ({ key, newValue }: StorageEvent) => key === UNCONFIRMED && newValue === null && setPhrase(null);
+    addEventListener('storage', follow);
+    return () => removeEventListener('storage', follow);
+  }, []);
   useEffect(() => {
     const warn = (event: Event) => phrase && event.preventDefault();
     addEventListener('beforeunload', warn);

@@ -1,5 +1,5 @@
 import { GossipStore } from '@gossipstore/core';
-import type { Account } from '@gossipstore/core/account';
+import type { Account, AccountStore } from '@gossipstore/core/account';
 import { type Notebook, schema } from './notebook';
 import { relays } from './relays';
 
@@ -7,7 +7,18 @@ import { relays } from './relays';
 export const accountOptions = { relays, scope: 'notes' };
 
 /** These errors have a place of their own on the screen. */
-const SHOWN_ELSEWHERE = ['SignedOut', 'LockedOut', 'AwaitingApproval', 'InvitationEnded', 'InvalidRow', 'Forgotten'];
+const SHOWN_ELSEWHERE = [
+  'SignedOut',
+  'LockedOut',
+  'AwaitingApproval',
+  'InvitationEnded',
+  'InvalidRow',
+  'Forgotten',
+  'Removed',
+];
+
+/** Leaving hides a notebook, too, but what remains of it needs the person's attention. */
+export const isArchived = ({ hidden, left }: AccountStore) => hidden && !left;
 
 export async function openNotebook(account: Account, name: string): Promise<Notebook> {
   const notebook = await GossipStore.open(name, { account, relays, schema });

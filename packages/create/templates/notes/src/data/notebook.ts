@@ -50,6 +50,20 @@ export function repair(notebook: Notebook, ids: readonly string[]): Promise<void
   return notebook.collection('notes').updateMany(ids.map((id) => [id, changes]));
 }
 
+/** Returns the ids of deleted notes that have an edit which the deleting person has not seen. */
+export async function findOrphanedEdits(notebook: Notebook): Promise<string[]> {
+  return (await notebook.collection('notes').conflicts()).filter(({ deleted }) => deleted).map(({ id }) => id);
+}
+
+/** Inserts their ids again, which applies those edits. */
+export async function recover(notebook: Notebook, ids: readonly string[]): Promise<void> {
+  await notebook.collection('notes').insertMany(ids.map((id) => ({ id })));
+}
+
+export async function discardEdits(notebook: Notebook, ids: readonly string[]): Promise<void> {
+  for (const id of ids) await deleteForever(notebook, id);
+}
+
 /** Deletes a note with its text and its photos, for all members. */
 export async function deleteForever(notebook: Notebook, note: string): Promise<void> {
   const album = await notebook.collection('photos').find({ where: { note } });

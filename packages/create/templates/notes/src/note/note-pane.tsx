@@ -77,7 +77,7 @@ function DeleteForever({ notebook, id }: { notebook: Notebook; id: string }) {
     <DialogButton label="Delete forever" heading="Delete this note forever?">
       {() => (
         <Form submit="Delete for all members" tone="danger" onSubmit={confirm}>
-          <p>Its text and its photos cannot be restored.</p>
+          <p>Its text and its photos cannot be restored. Edits that have not arrived here yet are kept.</p>
         </Form>
       )}
     </DialogButton>

@@ -1,6 +1,6 @@
 import type { Account, AccountStore } from '@gossipstore/core/account';
-import { Book, Plus } from 'lucide-react';
-import { checkExport, createNotebook } from '../data/account';
+import { Book, Plus, TriangleAlert } from 'lucide-react';
+import { checkExport, createNotebook, isArchived } from '../data/account';
 import type { Notebook } from '../data/notebook';
 import { DialogButton } from '../ui/dialog';
 import { Field, Form } from '../ui/form';
@@ -14,10 +14,10 @@ interface Props {
 }
 
 export function NotebookList({ account, stores, current, onChoose }: Props) {
-  const archived = stores.filter(({ hidden }) => hidden);
-  const toLink = ({ id, name, title }: AccountStore) => (
+  const archived = stores.filter(isArchived);
+  const toLink = ({ id, name, title, left }: AccountStore) => (
     <a key={name} className="item" href={hrefOf(id)} aria-current={id === current} onClick={onChoose}>
-      <Book /> {title || 'Untitled'}
+      {left ? <TriangleAlert /> : <Book />} {title || 'Untitled'}
     </a>
   );
 
@@ -31,7 +31,7 @@ export function NotebookList({ account, stores, current, onChoose }: Props) {
 
   return (
     <nav aria-label="Notebooks">
-      {stores.filter(({ hidden }) => !hidden).map(toLink)}
+      {stores.filter((store) => !isArchived(store)).map(toLink)}
       <DialogButton
         className="item quiet"
         heading="New notebook"

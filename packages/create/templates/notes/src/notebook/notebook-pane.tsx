@@ -7,6 +7,8 @@ import { Pending } from '../ui/problem';
 import { hrefOf } from '../ui/route';
 import { DamagedNotes } from './damaged-notes';
 import { NoteCard } from './note-card';
+import { OrphanedEdits } from './orphaned-edits';
+import { Remains } from './remains';
 import { SettingsButton } from './settings-button';
 import { ShareButton } from './share-button';
 import { hasNoAccess, SyncStatus } from './sync-status';
@@ -36,15 +38,16 @@ export function NotebookPane(props: Props) {
         <h2 className="grow">{entry.title || 'Untitled'}</h2>
         <SettingsButton {...props} />
       </div>
-      <SyncStatus notebook={notebook} />
+      {entry.left ? <Remains notebook={notebook} title={entry.title} /> : <SyncStatus notebook={notebook} />}
       <DamagedNotes notebook={notebook} isEditable={isEditable} />
+      {notes && <OrphanedEdits notebook={notebook} isEditable={isEditable} count={notes.length + trash.length} />}
       <div className="row actions">
         {isEditable && (
           <button type="button" className="button primary" onClick={addNote}>
             <SquarePen /> New note
           </button>
         )}
-        {!hasNoAccess(status) && <ShareButton notebook={notebook} />}
+        {!hasNoAccess(status) && !entry.left && <ShareButton notebook={notebook} />}
       </div>
       {notes ? <ul aria-label="Notes">{notes.map(toCard)}</ul> : !hasNoAccess(status) && <Pending error={error} />}
       {notes?.length === 0 && <p className="empty">No notes yet. {isEditable && 'Press “New note” to write one.'}</p>}

@@ -2,6 +2,7 @@ import { GossipStoreError } from '@gossipstore/core';
 import type { Account, AccountStore } from '@gossipstore/core/account';
 import { useStatus, useView } from '@gossipstore/core/react';
 import { Ellipsis } from 'lucide-react';
+import { download } from '../data/download';
 import { canEdit, type Notebook } from '../data/notebook';
 import { DialogButton } from '../ui/dialog';
 import { Field, Form } from '../ui/form';
@@ -15,12 +16,6 @@ interface Props {
 
 export function SettingsButton({ account, notebook, entry: { title, hidden } }: Props) {
   const isEditable = canEdit(useStatus(notebook));
-  const exportAll = async () => {
-    let name = title ?? 'Notebook';
-    // Without a network, the file may lack the latest notes of other devices. Its name says so.
-    const backup = await notebook.export({ onStale: () => (name += ' (offline copy)') });
-    download(backup, name);
-  };
   return (
     <DialogButton className="icon" aria-label="Notebook settings" label={<Ellipsis />} heading="Notebook settings">
       {(close) => (
@@ -37,7 +32,7 @@ export function SettingsButton({ account, notebook, entry: { title, hidden } }: 
           >
             <p>The archive tidies up your own list. It changes nothing for other members.</p>
           </Form>
-          <Form submit="Export" tone="plain" onSubmit={exportAll}>
+          <Form submit="Export" tone="plain" onSubmit={() => download(notebook, title)}>
             <p>An export has all notes and photos, without encryption. A new notebook can start from it.</p>
           </Form>
           <Leave notebook={notebook} />
@@ -77,18 +72,11 @@ function Leave({ notebook }: { notebook: Notebook }) {
         >
           <p>
             {isOwner
-              ? 'Its notes cannot be restored.'
+              ? 'Its notes cannot be restored. Go online first, or anybody who has joined meanwhile keeps it without an owner.'
               : 'The others keep all notes. To come back, you need a new link.'}
           </p>
         </Form>
       )}
     </DialogButton>
   );
-}
-
-function download(backup: Blob, title: string) {
-  const href = URL.createObjectURL(backup);
-  Object.assign(document.createElement('a'), { href, download: `${title}.gossipstore` }).click();
-  // Safari reads the file only after the click has returned.
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

@@ -34,7 +34,8 @@ export function SyncStatus({ notebook }: { notebook: Notebook }) {
 
 function describe(status: Status): [LucideIcon, string, tone?: 'warning'] {
   const { access, sync, network, storage, outdated, mailboxes } = status;
-  if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access], 'warning'];
+  const rejected = status.pending > 0 ? ' Your last changes are only on this device.' : '';
+  if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access] + rejected, 'warning'];
   if (outdated) return [TriangleAlert, 'There is a newer version. Reload this tab.', 'warning'];
   if (storage.problem) return [TriangleAlert, 'Cannot save here. Trying again…', 'warning'];
   if (sync === 'blocked' && access === 'reader')

@@ -57,7 +57,7 @@ export function Field({ label, ...input }: { label: string } & ComponentProps<'i
   return (
     <label className="field">
       {label}
-      <input required autoComplete="off" {...input} />
+      <input required pattern=".*\S.*" autoComplete="off" {...input} />
     </label>
   );
 }

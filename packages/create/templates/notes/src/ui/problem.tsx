@@ -15,11 +15,12 @@ const MESSAGES: Partial<Record<ErrorCode, string>> = {
   NotDurable: 'The browser cannot save right now. The app keeps trying, so check your last change.',
   Outdated: 'Another tab runs a newer version. Reload this one.',
   QuotaExceeded: 'This device is full. Free some space, and check your last change.',
-  Removed: 'You were removed from a notebook. Ask its owner for a new link.',
+  Removed: 'You are no longer a member of this notebook. Ask its owner for a new link.',
   SignedOut: 'This device is being signed out. Reload to continue.',
   StorageUnavailable: 'The browser does not reach your notes right now. Close other tabs of the app, and try again.',
   StorePartial: 'This notebook has not arrived in full. Try again when it is synced.',
-  UnsavedWrites: 'Some changes may exist only on this device. Try again when you are online and signed in.',
+  UnsavedWrites:
+    'Some changes may exist only on this device. Try again online, or export the notebooks that do not sync.',
   WritesRejected: 'Your last changes stay on this device. Ask the owner to let you edit again.',
 };
 
