@@ -11,6 +11,7 @@ const SOURCE_FILE = /\w\.(rs|tsx?|m?js|jsx|json|toml|ya?ml|md|html|css|py|sh|svg
 
 /** Files of other projects. */
 const FOREIGN = new Set([
+  '.well-known/jwks.json',
   'builder/phase/websocket.rs',
   'priv_client.rs',
   'priv_client/transport.rs',

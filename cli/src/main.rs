@@ -13,7 +13,6 @@ mod member;
 mod members;
 mod output;
 mod query;
-mod row_import;
 mod rows;
 mod stop_signal;
 mod takedown;

@@ -393,6 +393,10 @@ async fn an_import_names_a_bad_line_and_how_much_it_has_written() {
             b"{\"id\":\"a\",\"updatedAt\":1}",
             "line 1: every row has its own \"updatedAt\"",
         ),
+        (
+            b"{\"id\":\"a\",\"v\":{\"$raw\":\"GAA=\"}}",
+            "only for the value of a key",
+        ),
         (b"{\"id\":\"a\"}\n{\"id\":\"b\"", "line 2: EOF"),
         (b"{\"id\":\"\xc4-1\"}", "in UTF-8"),
         (b"\xff\xfe{\0}\0", "in UTF-8"),

@@ -8,7 +8,7 @@ mod printing;
 mod reading;
 
 pub(crate) use printing::{decode, fields};
-pub(crate) use reading::{encode, encode_fields, parse};
+pub(crate) use reading::{encode, encode_field, encode_fields, parse};
 use serde_json::{Map, Value as Json};
 
 const TAG_DATE: u64 = 1;
@@ -84,6 +84,13 @@ mod tests {
         for (text, remedy) in [
             ("1234567890123456789", "$bigint"),
             (r#"{"a":[-89014103211118510720]}"#, "$bigint"),
+            ("1234567890123456789.0", "$bigint"),
+            (r#"{"$tag":273,"value":{"$bytes":"/w=="}}"#, "bytes"),
+            (r#"{"$tag":273,"value":{"$bytes":"7aCA7bCA"}}"#, "bytes"),
+            (
+                r#"{"$tag":258,"value":[{"$bigint":"5"},{"$tag":2,"value":{"$bytes":"BQ=="}}]}"#,
+                "twice",
+            ),
             (r#"{"$undefined":true}"#, "only inside"),
             (r#"{"$tag":1,"value":"2027-01-01"}"#, "seconds"),
             (r#"{"$tag":1,"value":1.00001}"#, "seconds"),

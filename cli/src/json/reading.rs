@@ -20,7 +20,11 @@ const DATE_SECONDS_MAX: f64 = 8.64e12;
 pub(crate) fn parse(text: &str) -> Result<Json, String> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let value = serde_json::from_str(text).map_err(|error| format!("it is not JSON ({error})"))?;
-    let is_rounded = |digits: &&str| {
+    let is_rounded = |number: &&str| {
+        let digits = &match number.split_once('.') {
+            Some((whole, fraction)) if fraction.bytes().all(|byte| byte == b'0') => whole,
+            _ => number,
+        };
         let is_long = digits.len() >= INEXACT_DIGITS_MIN && digits.bytes().all(|byte| byte.is_ascii_digit());
         // JavaScript prints the fewest digits that tell a number from its neighbours, and zeros.
         is_long
@@ -30,18 +34,26 @@ pub(crate) fn parse(text: &str) -> Result<Json, String> {
     };
     match numbers_in(text).find(is_rounded) {
         Some(digits) => Err(format!(
-            "{digits} would be rounded; write it as a text, or as {{\"$bigint\":\"{digits}\"}}"
+            "{digits} would be rounded; write it as a text, or as {{\"$bigint\":\"…\"}}"
         )),
         None => Ok(value),
     }
 }
 
-/// Returns the bytes for the value of a key or a field.
+/// Returns the bytes for the value of a key.
 pub(crate) fn encode(value: &Json) -> Result<Vec<u8>, String> {
     match value.as_object().and_then(form_of) {
         Some("$raw") => base64(&value["$raw"]),
         Some("$undefined") => Err("$undefined can stand only inside another value".into()),
         _ => encoded(value),
+    }
+}
+
+/// Like [`encode`], but without bytes that the package cannot read: they would hide the whole row.
+pub(crate) fn encode_field(value: &Json) -> Result<Vec<u8>, String> {
+    match value.as_object().and_then(form_of) {
+        Some("$raw") => Err("$raw can stand only for the value of a key".into()),
+        _ => encode(value),
     }
 }
 
@@ -159,7 +171,7 @@ fn write_tag(tag: u64, value: &Json, out: &mut Vec<u8>) -> Result<(), String> {
         _ => {
             let fits: fn(&[u8]) -> bool = match tag {
                 TAG_BIGINT | TAG_NEGATIVE_BIGINT => |bytes| bytes.first() != Some(&0),
-                TAG_WTF8 => |bytes| str::from_utf8(bytes).is_err(),
+                TAG_WTF8 => has_lone_surrogates,
                 // The typed arrays of RFC 8746.
                 64 | 68 | 72 => |_| true,
                 69 | 77 => |bytes| bytes.len().is_multiple_of(2),
@@ -177,12 +189,28 @@ fn write_tag(tag: u64, value: &Json, out: &mut Vec<u8>) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether bytes are UTF-8 but for surrogates, of which no two form a pair.
+fn has_lone_surrogates(bytes: &[u8]) -> bool {
+    let has_pair = bytes
+        .windows(5)
+        .any(|part| matches!(part, [0xed, 0xa0..0xb0, _, 0xed, 0xb0..0xc0]));
+    // With the next lead byte, a surrogate is a valid character of the same length.
+    let mut valid = bytes.to_vec();
+    for (at, part) in bytes.windows(2).enumerate() {
+        valid[at] += u8::from(matches!(part, [0xed, 0xa0..0xc0]));
+    }
+    !has_pair && valid != bytes && str::from_utf8(&valid).is_ok()
+}
+
 /// Refuses keys that JavaScript would take for one. Equal objects are different keys there.
 fn check_distinct<'a>(keys: impl Iterator<Item = &'a Json>) -> Result<(), String> {
     let mut seen = HashSet::new();
     for key in keys {
         let is_primitive = match key {
-            Json::Object(object) => matches!(form_of(object), Some("$bigint" | "$number" | "$undefined")),
+            Json::Object(object) => match form_of(object) {
+                Some("$tag") => matches!(key["$tag"].as_u64(), Some(TAG_BIGINT | TAG_NEGATIVE_BIGINT | TAG_WTF8)),
+                form => matches!(form, Some("$bigint" | "$number" | "$undefined")),
+            },
             other => !other.is_array(),
         };
         let is_negative_zero = key

@@ -1,5 +1,7 @@
 //! The commands `gossipstore rows …`.
 
+mod import;
+
 use std::{collections::BTreeSet, process::ExitCode};
 
 use gossipstore_core::{
@@ -9,7 +11,7 @@ use gossipstore_core::{
 use gossipstore_net::Handle;
 use serde_json::{Map, Value as Json, json};
 
-use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, query, row_import, terminal};
+use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, query, terminal};
 
 /// The properties that every row has beside its fields.
 const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"];
@@ -56,7 +58,7 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             };
             member.write(expiry.apply_to(Operation::Row(key, action))).await?;
         }
-        RowsCommand::Import { collection, path } => row_import::run(member, &collection, path).await?,
+        RowsCommand::Import { collection, path } => import::run(member, &collection, path).await?,
         RowsCommand::Delete { collection, id } => {
             let key = row_key(&collection, &id)?;
             member.sync_before_write().await?;
@@ -106,9 +108,12 @@ pub(crate) fn row_key(collection: &str, id: &str) -> Result<RowKey> {
 /// Returns the fields with their encoded values.
 pub(crate) fn encode(fields: &Map<String, Json>) -> std::result::Result<Vec<(&str, Vec<u8>)>, String> {
     let in_field = |name, error| format!("the field {name:?} is refused: {error}");
-    let encoded = fields
-        .iter()
-        .map(|(name, value)| Ok((&**name, json::encode(value).map_err(|error| in_field(name, error))?)));
+    let encoded = fields.iter().map(|(name, value)| {
+        Ok((
+            &**name,
+            json::encode_field(value).map_err(|error| in_field(name, error))?,
+        ))
+    });
     encoded.collect()
 }
 
