@@ -17,17 +17,18 @@ const shapes = store.collection('shapes');
 
 function share(board: ExcalidrawImperativeAPI) {
   const sharedVersions = new Map<string, number>();
+  let previous: readonly Shape[] = [];
   board.onChange((elements) => {
+    // A dropped file replaces the scene without a question. On a shared board, it is added.
+    const ids = new Set(elements.map(({ id }) => id));
+    const replaced = previous.filter(({ id }) => !ids.has(id));
+    previous = [...elements];
+    if (replaced.length > 0) return board.updateScene({ elements: [...replaced, ...elements] });
     // A transaction, so that an arrow and its shape change together. It sends only the differences.
     void store.transaction((tx) => {
       for (const { version, versionNonce, updated, ...fields } of elements) {
         if (sharedVersions.get(fields.id) !== version) tx.collection('shapes').upsert(fields.id, fields);
         sharedVersions.set(fields.id, version);
-      }
-      // Opening a file replaces the scene, and does not mark the former shapes as deleted.
-      const shown = new Set(elements.map(({ id }) => id));
-      for (const id of sharedVersions.keys()) {
-        if (!shown.has(id) && sharedVersions.delete(id)) tx.collection('shapes').upsert(id, { isDeleted: true });
       }
     });
   });
@@ -53,7 +54,7 @@ createRoot(document.getElementById('root') as HTMLElement).render(
   <Excalidraw
     autoFocus
     excalidrawAPI={shareWhenLoaded}
-    UIOptions={{ tools: { image: false } }}
+    UIOptions={{ tools: { image: false }, canvasActions: { loadScene: false } }}
     renderTopRightUI={() => (
       <button className="sidebar-trigger" onClick={({ target }) => copyLink(store, target)}>
         Copy link

@@ -198,6 +198,7 @@ it('reads a CSV file as people save it, or names the cause', async () => {
     clean.replaceAll(',', ';'),
     clean.replaceAll(',', '\t'),
     clean.replaceAll(',', ', '),
+    clean.replaceAll(',', '\t').replace(/^/gm, '\t'),
     clean.replaceAll('\n', '\r'),
     clean.replace('\n', '\r\n'),
     clean.replace('sku,name', 'SKU,Name'),
@@ -213,6 +214,7 @@ it('reads a CSV file as people save it, or names the cause', async () => {
     [`sep=;\n${clean.replaceAll(',', ';')}`, 'first line must name'],
     [`${clean}\nÄ-1,Screw,7`, 'Ä-1 stands twice'],
     [`${clean}\nB-1,Screw,1,50`, 'Row 3: Too many fields'],
+    [`${clean}\nB-1,"Screw,1`, 'Row 3: Quoted'],
     [`${clean}\nB-1,Screw,many`, /Row 3.*cents/s],
   ] as const)
     await expect(read(saved)).rejects.toThrow(cause);

@@ -208,7 +208,7 @@ test('whiteboard: one moves a shape while another colours it offline', { tag: '@
   await expect.poll(() => shapesOf(ann)).toMatchObject(expected);
 });
 
-test('whiteboard: an opened file replaces the drawing of both', { tag: '@gate' }, async ({ openExample }) => {
+test('whiteboard: a dropped file adds to the drawing of both', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('whiteboard');
   const ben = await follow();
   await ben.locator('canvas.interactive').click();
@@ -223,5 +223,6 @@ test('whiteboard: an opened file replaces the drawing of both', { tag: '@gate' }
     JSON.stringify({ type: 'excalidraw', version: 2, elements }),
   );
   await ann.locator('.excalidraw').first().dispatchEvent('drop', { dataTransfer });
-  await expect.poll(() => shapesOf(ben)).toMatchObject([{ type: 'diamond' }]);
+  await ann.locator('canvas.interactive').click();
+  for (const page of [ann, ben]) await expect.poll(() => shapesOf(page)).toHaveLength(5);
 });

@@ -1,5 +1,5 @@
 // Every change of this device's account: creating it, signing in and out, and keeping boards in it.
-import { GossipStore, GossipStoreError } from '@gossipstore/core';
+import { GossipStore, GossipStoreError, StoredFile } from '@gossipstore/core';
 import { Account, type SignInOptions, type SignOutOptions } from '@gossipstore/core/account';
 import { connect } from '@gossipstore/core/testing';
 import { addressOf, hasAccount, OWN_BOARD, phoneNameOf, relaysOf, type Settings, setHasAccount } from '../page/open.js';
@@ -94,10 +94,23 @@ async function mergePhone(name: string): Promise<void> {
   await using board = await GossipStore.open(name);
   if (!(await GossipStore.list()).some((stored) => stored.name === phoneNameOf(board.id))) return;
   await using phone = await GossipStore.open(phoneNameOf(board.id));
-  if (phone.status.pending === 0 || phone.status.access !== 'writer') return;
+  if (!['writer', 'admin'].includes(phone.status.access)) return;
   await phone.reconnect();
   const separate = await connect(board, phone);
-  await phone.synced({ peers: 1, signal: AbortSignal.timeout(10_000) }).finally(separate);
+  try {
+    await phone.synced({ peers: 1, signal: AbortSignal.timeout(10_000) });
+    if (phone.status.files.pending > 0) await fetchPhotos(board);
+  } finally {
+    separate();
+  }
+}
+
+/** The bytes of a photo move only when it is read. */
+async function fetchPhotos(board: GossipStore): Promise<void> {
+  const cards = await board.collection<{ cover?: unknown }>('cards').find();
+  const covers = cards.flatMap(({ cover, conflicts }) => conflicts.cover?.map(({ value }) => value) ?? [cover]);
+  const unlessLost = (error: GossipStoreError) => error.code === 'FileUnavailable' || Promise.reject(error);
+  await Promise.all(covers.map((cover) => cover instanceof StoredFile && cover.blob().catch(unlessLost)));
 }
 
 /** A board gets another name if the account has one with its name already. */

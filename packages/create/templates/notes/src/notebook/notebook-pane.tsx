@@ -36,7 +36,7 @@ export function NotebookPane(props: Props) {
     <>
       <div className="row">
         <h2 className="grow">{entry.title || 'Untitled'}</h2>
-        <SettingsButton {...props} />
+        {!entry.left && <SettingsButton {...props} />}
       </div>
       {entry.left ? <Remains notebook={notebook} title={entry.title} /> : <SyncStatus notebook={notebook} />}
       <DamagedNotes notebook={notebook} isEditable={isEditable} />
