@@ -377,6 +377,8 @@ impl World {
         for cell in self.history.cells() {
             let promise = match cell {
                 Cell::Key(_) | Cell::Photo(_) => Promise::Values,
+                // One of two restores wins, and the history would add up their differences.
+                Cell::Counter if self.has_concurrent_restores => continue,
                 Cell::Counter | Cell::Likes => Promise::Counts,
                 // The history does not know which votes a restore takes back.
                 Cell::Poll if self.has_restored => continue,
@@ -452,7 +454,9 @@ impl World {
                 && are_saved
                 && !status.writes_rejected;
         }
-        if status.access == Access::Removed && !status.arrived && status.pending == 0 {
+        let is_shut_out =
+            status.access == Access::Removed || status.access == Access::Refused && self.people[device].was_demoted;
+        if is_shut_out && !status.arrived && status.pending == 0 {
             return status.sync == SyncState::Offline;
         }
         if status.access == Access::Joining && !status.arrived && status.pending == 0 {

@@ -95,6 +95,8 @@ pub struct World {
     /// The most that a clock has been ahead, in milliseconds.
     pub clock_lead: u64,
     pub has_restored: bool,
+    /// Whether a device has restored a backup without knowing of another restore.
+    pub has_concurrent_restores: bool,
     /// For each restore that wrote something: the count of its author before, and its last event.
     pub restores: Vec<(u64, Dot)>,
     pub has_dropped_relay: bool,
@@ -114,7 +116,7 @@ pub struct World {
 pub struct Person {
     pub id: MemberId,
     pub has_joined: bool,
-    /// Whether the owner has ever taken its right to write.
+    /// Whether the owner has ever taken its right to write, or has ended its link.
     pub was_demoted: bool,
     /// The number of calls when it got its present device.
     pub calls_before_device: usize,
@@ -148,6 +150,7 @@ impl World {
             backups: Vec::new(),
             clock_lead: 0,
             has_restored: false,
+            has_concurrent_restores: false,
             restores: Vec::new(),
             has_dropped_relay: false,
             has_missed_removal: [has_rekeys; RELAYS],
@@ -382,6 +385,11 @@ impl World {
         self.note(format!("to {role:?}: {result:?}"));
         if device != OWNER && role != Some(MemberRole::Writer) {
             self.people[device].was_demoted = true;
+            // That also ends the link of those whose joins the owner has not seen.
+            let listed = self.store(OWNER).members().list().members;
+            for person in self.people.iter_mut().filter(|_| result.is_ok()) {
+                person.was_demoted |= !listed.iter().any(|member| member.id == person.id.to_string());
+            }
             let mailboxes = self.store(OWNER).status().mailboxes;
             for (relay, has_missed) in self.has_missed_removal.iter_mut().enumerate() {
                 let is_used = mailboxes.iter().any(|mailbox| mailbox.relay == address_of(relay));
@@ -472,7 +480,10 @@ impl World {
             return self.replace_relay(relay, backup, promised);
         }
         let relay = self.random.pick(&self.relays);
-        self.relay_backup = Some((relay, self.network.relays[relay].clone(), self.promised[relay].clone()));
+        let mut backup = self.network.relays[relay].clone();
+        // Devices notice the loss at their next poll, which an outage would put off.
+        backup.is_up = true;
+        self.relay_backup = Some((relay, backup, self.promised[relay].clone()));
     }
 
     fn replace_relay(&mut self, relay: usize, next: Relay, promised: Contents) {

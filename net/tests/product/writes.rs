@@ -223,6 +223,8 @@ impl World {
         let Some(dot) = store.read(Replica::last_event).filter(|dot| Some(*dot) != before) else {
             return;
         };
+        let vector = self.vector(device);
+        self.has_concurrent_restores |= self.restores.iter().any(|(_, other)| !vector.covers(other));
         self.restores.push((known.get(&dot.author), dot));
         for cell in self.history.cells() {
             let effect = self.history.restore(cell, &known, &backup.vector, &now);

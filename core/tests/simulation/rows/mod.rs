@@ -49,6 +49,11 @@ fn a_removed_item_does_not_return_with_a_hidden_seed() {
 }
 
 #[test]
+fn a_seed_shows_where_an_outdated_delete_has_left_only_a_pruned_insert() {
+    World::run(365_838_267, Pruning::AtOnce).unwrap();
+}
+
+#[test]
 fn concurrent_counts_that_read_alike_are_listed_once() {
     World::run(1_045_597_686, Pruning::Never).unwrap();
 }

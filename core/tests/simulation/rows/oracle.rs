@@ -130,7 +130,10 @@ impl<'a> Oracle<'a> {
     fn writes(&self, field: &str) -> Vec<Written<'a>> {
         let sets = self.live_sets(field);
         let has_initial = |call: &Call| matches!(call.kind, Kind::Insert(_)) && whole_of(call, field).is_some();
-        let hides_seeds = !sets.is_empty() || self.live().any(|call| has_initial(call) && !call.is_seed);
+        // A replaced first value may be pruned. It hides nothing if its successor ends.
+        let may_be_pruned = |call: &Call| self.is_pruned && self.sets(field).any(|set| set.seen.contains(&call.number));
+        let hides = |call: &Call| has_initial(call) && !call.is_seed && !may_be_pruned(call);
+        let hides_seeds = !sets.is_empty() || self.live().any(hides);
         let written = self.live().filter_map(|call| {
             let value = whole_of(call, field)?;
             let (is_replaced, is_optional) = match call.kind {

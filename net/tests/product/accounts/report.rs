@@ -201,6 +201,8 @@ impl World {
 
         self.call(admin, self.handle(admin).transact(vec![put("new", "secret")]))?;
         self.rest();
+        // An upload waits up to 15 seconds for the receipt of a cutoff, which a thief can erase.
+        self.wait(20 * SECOND);
         for node in self.clients[1].list.into_iter().chain([admin]) {
             let mailbox = self.handle(node).status().mailboxes.remove(0);
             let violation = format!("a mailbox of node {node} works no more: {mailbox:?}");

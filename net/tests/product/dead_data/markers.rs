@@ -122,6 +122,10 @@ pub fn update(field: &str, operation: FieldOperation) -> RowAction {
     }])
 }
 
+pub fn changes_set(operation: &Operation) -> bool {
+    matches!(operation, Operation::Row(_, RowAction::Update(changes)) if &*changes[0].field == "tags")
+}
+
 /// Returns the markers in any bytes.
 pub fn search(bytes: &[u8]) -> Markers {
     let number = |window: &[u8]| str::from_utf8(window.strip_prefix(PREFIX)?).ok()?.parse().ok();

@@ -49,12 +49,16 @@ struct World {
     writer: Writer,
     /// For each marker, the events of its device just after its write.
     written: Vec<VersionVector>,
+    /// The items that each change of a set has removed, and the events of its device after it.
+    removals: Vec<(Markers, VersionVector)>,
 }
 
 /// An invitation, and the markers that were dead on the owner's device when it was made.
 struct Invited {
     invitation: Invitation,
     dead: Markers,
+    /// The events of that device then.
+    vector: VersionVector,
 }
 
 impl World {
@@ -73,6 +77,7 @@ impl World {
             archive,
             writer: Writer::default(),
             written: Vec::new(),
+            removals: Vec::new(),
         }
     }
 
@@ -95,7 +100,7 @@ impl World {
                 };
                 let invited = world.invite(options);
                 world.check_backup(&invited.dead)?;
-                newcomers.push((world.join(&invited), invited.dead));
+                newcomers.push((world.join(&invited), invited));
                 format!("0 invites with {options:?}")
             } else {
                 world.step(device)
@@ -109,10 +114,13 @@ impl World {
         }
         (0..writers).for_each(|device| world.network.set_online(device, true));
         world.network.wait(10 * MINUTE);
-        for (device, dead) in &newcomers {
+        for (device, Invited { dead, vector, .. }) in &mut newcomers {
+            // A removal names its item, also if it arrives after the delete of the row.
+            let late = world.removals.iter().filter(|(_, after)| !vector.dominates(after));
+            late.for_each(|(items, _)| *dead = &*dead - items);
             world.check_newcomer(*device, dead)?;
         }
-        Ok(newcomers.iter().map(|(_, dead)| dead.len()).sum())
+        Ok(newcomers.iter().map(|(_, invited)| invited.dead.len()).sum())
     }
 
     /// Takes a random step, and describes it.
@@ -120,6 +128,10 @@ impl World {
         match self.random.below(100) {
             ..12 => {
                 let is_online = !self.network.devices[device].is_online;
+                // Other writers do not wait long for deletes that stay behind their invitation.
+                if device == OWNER && !is_online {
+                    self.network.wait(5 * SECOND);
+                }
                 self.network.set_online(device, is_online);
                 format!("{device} is online: {is_online}")
             }
@@ -134,7 +146,11 @@ impl World {
                 let file = self.network.call(device, file).unwrap().unwrap();
                 let operation = self.writer.draw(&mut self.random, &store, &file);
                 let text = format!("{device} writes up to marker {}: {operation:?}", self.writer.count);
+                let before = markers::changes_set(&operation).then(|| markers::shown(&store));
                 self.write(device, vec![operation]);
+                let after = store.read(|replica| replica.vector().clone());
+                self.removals
+                    .extend(before.map(|before| (&before - &markers::shown(&store), after)));
                 text.chars().take(220).collect()
             }
         }
@@ -155,7 +171,12 @@ impl World {
         let members = self.network.app(OWNER).store.members();
         let text = self.network.call(OWNER, async move { members.invite(options).await });
         let invitation = Invitation::decode(&text.unwrap().unwrap()).unwrap();
-        Invited { invitation, dead }
+        let vector = self.network.app(OWNER).store.read(|replica| replica.vector().clone());
+        Invited {
+            invitation,
+            dead,
+            vector,
+        }
     }
 
     /// Returns the markers that the owner's device has got, and does not show.
