@@ -50,11 +50,12 @@ if (import.meta.main) {
     const settings = { relays: [`ws://${lan ?? 'localhost'}:${relayPort}`], page: lan && `http://${lan}:${pagePort}/` };
     // The board does not wait for the other parts. Requests for them do.
     const site = { ...SITE };
+    let stopping = false;
     let last = Promise.resolve();
     for (const part of ['notes', 'playground', 'docs', 'examples']) {
-      const built = last.then(() => build({ profile: 'dev', parts: [part] }));
+      const built = last.then(() => stopping || build({ profile: 'dev', parts: [part] }));
       site[`/${part}`] = built.then(() => SITE[`/${part}`]);
-      last = site[`/${part}`].catch((error) => console.error(error.message));
+      last = site[`/${part}`].catch((error) => stopping || console.error(error.message));
     }
     const page = await serve(site, pagePort, { host, settings });
 
@@ -65,7 +66,6 @@ if (import.meta.main) {
       : 'To join with a phone, run `npm start -- --lan`.';
     console.log(dim(`  ${hint}\n`));
 
-    let stopping = false;
     return new Promise((resolve) => {
       handleInterruption(async () => {
         if (stopping) process.exit(130);
