@@ -259,6 +259,28 @@ it('is written back, but never replaced', async () => {
     await failure('NoSuchRow', call);
 });
 
+it.each(['collection', 'transaction'])(
+  'fills only a new row by the upsert of a %s, and once for two devices',
+  async (kind) => {
+    const upsert = (store: Notebook, title: string, text: string) => {
+      const body = new Doc();
+      body.getText().insert(0, text);
+      if (kind === 'collection') return store.collection('notes').upsert('r', { title, body });
+      return store.transaction((tx) => void tx.collection('notes').upsert('r', { title, body }));
+    };
+    const [ada, ben] = [await notebook(), await notebook()];
+    for (const store of [ada, ben]) await upsert(store, 'Soup', 'leeks');
+    await meet(ada, ben);
+    await upsert(ben, 'Stew', 'beans');
+    await meet(ada, ben);
+    for (const store of [ada, ben]) {
+      expect([(await noteOf(store)).title, await textOf(store)]).toEqual(['Stew', 'leeks']);
+    }
+    await failure('InvalidRow', () => ada.collection('notes').upsert('new', { body: 'text' as never }));
+    expect(await noteOf(ada, 'new')).toBeUndefined();
+  },
+);
+
 it('skips cursors that it cannot read, and shows others again when their tab returns', async () => {
   const [ada, ben, eve] = [await notebook(), await notebook(), await notebook()];
   const errors = errorsOf(ada);

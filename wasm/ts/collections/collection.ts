@@ -41,6 +41,7 @@ import { Form } from './form.js';
 import {
   checkInsert,
   type Detached,
+  type NewDocuments,
   type RowStore,
   type RowWrite,
   RowWrites,
@@ -151,12 +152,15 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /**
    * As `update`, but creates the row if it does not exist. If no view can tell whether it does,
-   * views show the result when it is stored.
+   * views show the result when it is stored. The content for a document, such as a `Y.Doc`, fills
+   * a new row only: an existing one keeps its document.
    */
   upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void> {
     return trackCopy(async (notice) => {
       notice(fields);
-      await this.#update(upsertMethod(fields), id, toChange(this.#writes, 'upsert', this.#begin('upsert', id), fields));
+      const [rest, documents] = this.#writes.takeDocuments(fields);
+      const change = toChange(this.#writes, 'upsert', this.#begin('upsert', id), rest);
+      await this.#update(upsertMethod(fields), id, change, documents);
     });
   }
 
@@ -446,9 +450,10 @@ export class Collection<T = Record<string, unknown>, New = T> {
     return this.#writes.edits(method, origin.opened.id, changes).map((edit) => ({ ...edit, origin }));
   }
 
-  #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
-    const readFirst = () => this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
-    if (typeof change === 'function') return readFirst();
+  #update(method: UpdateMethod, id: string, change: Change, documents: NewDocuments = []): Promise<void> {
+    const readFirst = () =>
+      this.#store.pending.add(this.#readAndUpdate(method, id, change, true, undefined, documents));
+    if (typeof change === 'function' || documents.length > 0) return readFirst();
     const { writer, scheduler } = this.#store;
     const plan = this.#writes.plan(method, id, change, scheduler.isBusy);
     if (plan.route === 'readFirst') return readFirst();
@@ -461,13 +466,14 @@ export class Collection<T = Record<string, unknown>, New = T> {
     change: Change | Promise<Change>,
     undoable: Undoable,
     signal?: AbortSignal,
+    documents: NewDocuments = [],
   ): Promise<void> {
     // Editors learn of it at the call, as they would if a view had the row.
     const hasSuperseded = Array.isArray(change);
     if (hasSuperseded) this.#writes.supersedeEditors(id, change);
     return this.#store.updates.add(async (tx) => {
       signal?.throwIfAborted();
-      await this.inTransaction(tx).readAndUpdate(method, id, change, hasSuperseded);
+      await this.inTransaction(tx).readAndUpdate(method, id, change, hasSuperseded, documents);
     }, undoable);
   }
 

@@ -65,6 +65,9 @@ const READ_VERSIONS_MAX = 10_000;
 /** The room in a key that the name of a field may need, in bytes. */
 const FIELD_BYTES_MIN = 64;
 
+/** The documents of a new row, by their names. */
+export type NewDocuments = readonly [name: string, DocumentCopy][];
+
 export class RowWrites {
   readonly #collection: string;
   readonly #format: RowFormat;
@@ -151,6 +154,16 @@ export class RowWrites {
     return { row: copied, hidden: source?.owner?.hiddenFields(source) };
   }
 
+  /** Separates the contents for the documents of an upsert from its other fields. */
+  takeDocuments(fields: unknown): [fields: unknown, documents: NewDocuments] {
+    const isContent = ([name, value]: [string, unknown]) =>
+      this.#definition.docs.has(name) && value !== undefined && !(value instanceof DocumentHandle);
+    const entries = isPlainObject(fields) ? Object.entries(fields) : [];
+    if (!entries.some(isContent)) return [fields, []];
+    const { row } = this.detach('upsert', Object.fromEntries(entries.filter(isContent)), { ifMissing: true });
+    return [Object.fromEntries(entries.filter((entry) => !isContent(entry))), Object.entries(row as object)];
+  }
+
   insert(method: string, id: string, { row, hidden }: Detached, options: InsertOptions): RowWrite {
     const given = this.#fieldEntries(method, this.checkId(method, id), row).filter(([, value]) => value !== undefined);
     const values = given.filter(([, value]) => !(value instanceof DocumentCopy));
@@ -159,12 +172,7 @@ export class RowWrites {
     return this.#insert(id, hidden ? { ...hidden, ...initial } : initial, documents, options);
   }
 
-  #insert(
-    id: string,
-    values: Fields,
-    documents: [name: string, DocumentCopy][],
-    { ttl, ifMissing = false }: InsertOptions,
-  ): RowWrite {
+  #insert(id: string, values: Fields, documents: NewDocuments, { ttl, ifMissing = false }: InsertOptions): RowWrite {
     const bytes = encodeValue(values, FILE_DEPTH_OF_PROPERTY);
     this.#format.beforeWrite(Object.keys(values));
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
@@ -271,16 +279,17 @@ export class RowWrites {
 
   /**
    * Returns an insert of the values that the schema fills in when these edits create a row, and of
-   * the records of its upgrades. As initial values, they lose against the concurrent edits of
-   * others.
+   * the records of its upgrades, with its documents. As initial values, they lose against the
+   * concurrent edits of others.
    */
-  fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
+  fillingInsert(id: string, edits: readonly Edit[], documents: NewDocuments): RowWrite | undefined {
     const { input, output } = checkEdits('upsert', this.#format, undefined, edits);
     const isFilled = (name: string) => !Object.hasOwn(input, name) && edits.every((edit) => edit.name !== name);
     const filled = Object.entries(output).filter(([name]) => isFilled(name));
     const stored = filled.map(([name, value]) => [this.#definition.storedName('upsert', name), value]);
     stored.push(...this.#initialRecords());
-    return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored), [], { ifMissing: true }) : undefined;
+    if (stored.length + documents.length === 0) return undefined;
+    return this.#insert(id, Object.fromEntries(stored), documents, { ifMissing: true });
   }
 
   /** Plans an update that is no part of a transaction or a batch. */

@@ -6,7 +6,14 @@ import { type RowCell, toCell } from '../rows/row-cell.js';
 import type { TransactionRows } from '../rows/transaction-rows.js';
 import type { Transaction } from '../writes/transaction.js';
 import type { Edit } from './edit.js';
-import { checkInsert, type RowWrite, type RowWrites, toInserted, upsertMethod } from './row-writes.js';
+import {
+  checkInsert,
+  type NewDocuments,
+  type RowWrite,
+  type RowWrites,
+  toInserted,
+  upsertMethod,
+} from './row-writes.js';
 import { needsRow, type UpdateMethod } from './update-plan.js';
 
 /** Encoded changes, or a function that returns them for a row. */
@@ -57,7 +64,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
 
   upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void> {
     this.#tx.givenRows.push(fields);
-    return this.#update(upsertMethod(fields), id, fields);
+    return this.#update(upsertMethod(fields), id, ...this.#writes.takeDocuments(fields));
   }
 
   delete(id: string): Promise<void> {
@@ -71,9 +78,10 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     id: string,
     change: Change | Promise<Change>,
     hasSuperseded: boolean,
+    documents: NewDocuments,
   ): Promise<void> {
     return this.#tx.sequence(`\0${this.#collection}\0${id}`, async () =>
-      this.#readAndUpdate(method, id, await change, hasSuperseded),
+      this.#readAndUpdate(method, id, await change, documents, hasSuperseded),
     );
   }
 
@@ -82,23 +90,30 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     return 'TransactionCollection';
   }
 
-  #update(method: UpdateMethod, id: string, changes: unknown): Promise<void> {
+  #update(method: UpdateMethod, id: string, changes: unknown, documents: NewDocuments = []): Promise<void> {
     const change = toChange(this.#writes, method, id, changes);
     const done = this.#step(method, id, () => {
       const reads = typeof change === 'function' || needsRow(this.#format.definition, method, change);
-      if (reads || this.#draftOf(id).read) return this.#readAndUpdate(method, id, change);
+      if (reads || documents.length > 0 || this.#draftOf(id).read)
+        return this.#readAndUpdate(method, id, change, documents);
       return this.#write(id, this.#writes.update(method, id, change));
     });
     return this.#tx.require(Promise.resolve(done).then(() => {}));
   }
 
-  async #readAndUpdate(method: UpdateMethod, id: string, change: Change, hasSuperseded = false): Promise<void> {
+  async #readAndUpdate(
+    method: UpdateMethod,
+    id: string,
+    change: Change,
+    documents: NewDocuments,
+    hasSuperseded = false,
+  ): Promise<void> {
     const { stored, current } = await this.#read(id);
     if (!current && method === 'update') throw this.#writes.noSuchRow(id);
     const given = typeof change === 'function' ? this.#writes.editsBy(method, current as RowCell, change) : change;
     const isSeen = typeof change === 'function' || this.#draftOf(id).isSeen === true;
     const edits = this.#writes.resolve(method, id, current, given, isSeen);
-    const insert = current ? undefined : this.#writes.fillingInsert(id, edits);
+    const insert = current ? undefined : this.#writes.fillingInsert(id, edits, documents);
     if (insert) this.#write(id, insert);
     // The commit fails if the row has changed, so the write replaces all that the caller has read.
     const { version, fieldVersions = {} } = (isSeen ? stored : this.#writes.seen(id)) ?? {};

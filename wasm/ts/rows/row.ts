@@ -46,8 +46,8 @@ export type Inserted = Promise<{ readonly id: string }> & { readonly id: string 
 /** A new value or an operator. A document can only be written back. */
 type FieldChange<V> = V extends StoredDoc ? V : Written<V> | OperatorOf<V> | FieldOperator<'confirm', Written<V>>;
 
-/** New values or operators for all required fields. */
-export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> };
+/** New values or operators for all required fields, and contents for the documents of a new row. */
+export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> | Written<New[K]> };
 
 /** New values or operators for some fields. `undefined` removes a field. */
 export type RowChanges<New> = { [K in keyof New]?: FieldChange<New[K]> | undefined };
