@@ -7,7 +7,7 @@ export class Score {
   made = 0;
   /** The writes that nobody has replaced after seeing them, each with its key. */
   readonly #expected = new Map<string, string>();
-  /** The writes that were ever a sibling behind the winner, or were followed by an unaware delete. */
+  /** The writes that were ever behind the winner, or were followed by an unaware delete. */
   readonly #outranked = new Set<string>();
   /** Each like, with the number that it would have written as `likes + 1`. */
   readonly #likes: { readonly dot: Dot; readonly total: number }[] = [];

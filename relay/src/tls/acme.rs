@@ -217,7 +217,8 @@ mod tests {
         start(&options, Arc::default(), &mut tasks).unwrap();
         authority.set_nonblocking(true).unwrap();
         let (mut times, mut open) = (Vec::new(), Vec::<TcpStream>::new());
-        // The paused clock stands still during a blocking call, in which the library's threads work.
+        // The paused clock stands still during a blocking call, in which the library's threads
+        // work.
         for _ in 0..400 {
             spawn_blocking(|| std::thread::sleep(Duration::from_millis(20)))
                 .await
