@@ -53,8 +53,7 @@ use self::{
 use crate::{
     admission::Denial,
     http::Http,
-    limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS},
-    options::Options,
+    limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS, Limits},
     shares::Full,
     source::{Source, ip_of},
     tasks::Tasks,
@@ -86,10 +85,15 @@ struct Origin {
 type Event = TransportEvent<Ready<io::Result<(PeerId, StreamMuxerBox)>>, io::Error>;
 
 impl Listener {
-    pub(crate) fn new(noise: noise::Config, tls: Option<TlsAcceptor>, options: &Options, http: Arc<Http>) -> Self {
-        let trusted = TrustedProxies::new(options.trusted_proxies.clone());
-        let clients = ClientAddresses::new(trusted, options.client_address_header.clone());
-        let limits = &options.limits;
+    pub(crate) fn new(
+        noise: noise::Config,
+        tls: Option<TlsAcceptor>,
+        trusted: Vec<AddressRange>,
+        address_header: Option<String>,
+        limits: &Limits,
+        http: Arc<Http>,
+    ) -> Self {
+        let clients = ClientAddresses::new(TrustedProxies::new(trusted), address_header);
         Self {
             sockets: tcp::tokio::Transport::new(tcp::Config::default().nodelay(true)),
             upgrade: Arc::new(Upgrade::new(noise, tls, clients, http)),

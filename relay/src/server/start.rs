@@ -298,7 +298,8 @@ fn build(
     let keypair = identity.keypair();
     let peer = identity.peer_id();
     let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
-    let transport = Listener::new(noise, tls, options, http).boxed();
+    let (trusted, header) = (options.trusted_proxies.clone(), options.client_address_header.clone());
+    let transport = Listener::new(noise, tls, trusted, header, &options.limits, http).boxed();
     let identify = identify::Config::new("/gossipstore/1".into(), keypair.public())
         .with_agent_version(concat!("gossipstore-relay/", env!("CARGO_PKG_VERSION")).into())
         .with_hide_listen_addrs(!options.external.is_empty());
