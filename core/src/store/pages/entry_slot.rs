@@ -2,11 +2,7 @@
 
 use core::ops::Deref;
 
-use super::{
-    LastUse, Slot,
-    page::{KeySpan, Page},
-    split,
-};
+use super::{LastUse, Slot, page::Page, split};
 use crate::{
     causality::{Entry, Kind, StoredValue},
     store::{
@@ -47,7 +43,6 @@ pub(in crate::store) struct EntrySlot {
     /// The number of the dot. The dot is stored in two parts to avoid padding.
     n: u64,
     author: AuthorNumber,
-    pub(super) key: KeySpan,
     pub(in crate::store) last_use: LastUse,
     pub(in crate::store) state: State,
     pub(in crate::store) kind: Kind,
@@ -73,7 +68,6 @@ impl EntrySlot {
             hlc: entry.hlc,
             n: dot.n,
             author: dot.author,
-            key: KeySpan::default(),
             last_use: LastUse::unused(is_persisted),
             state,
             kind: entry.kind,
@@ -115,7 +109,7 @@ impl EntrySlot {
 impl<'a> PagedEntry<'a> {
     #[inline(always)]
     pub(in crate::store) fn key(&self) -> &'a str {
-        self.page.key(self.entry)
+        self.page.key(split(self.slot).1)
     }
 
     /// Returns the dots that the event superseded. They are kept as long as the entry is live, for

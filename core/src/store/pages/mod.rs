@@ -14,7 +14,11 @@ mod walk;
 use alloc::vec::Vec;
 use core::{cell::Cell, cmp::Ordering, mem};
 
-use self::{entry_slot::Lead, page::Page, recency::Recency};
+use self::{
+    entry_slot::Lead,
+    page::{KeySpan, Page},
+    recency::Recency,
+};
 pub(super) use self::{
     entry_slot::{EntrySlot, PagedEntry, State},
     recency::LastUse,
@@ -241,8 +245,8 @@ impl Pages {
     /// Returns the position after all lesser keys, and after those siblings for which `is_before`
     /// holds.
     fn search(&self, key: &str, is_before: &dyn Fn(&EntrySlot) -> bool) -> Position {
-        let precedes = |page: &Page, entry: &EntrySlot| match compare_keys(page.key(entry), key) {
-            Ordering::Equal => is_before(entry),
+        let precedes = |page: &Page, index: usize| match compare_keys(page.key(index), key) {
+            Ordering::Equal => is_before(&page.entries[index]),
             order => order.is_lt(),
         };
         let begins_before = |number: &PageNumber| {
@@ -259,7 +263,7 @@ impl Pages {
             self.last_searched.set(number);
         }
         let page = &self.pages[number];
-        let precedes = |index: &u8| precedes(page, &page.entries[usize::from(*index)]);
+        let precedes = |index: &u8| precedes(page, usize::from(*index));
         // Keys are often added in order.
         let rank = match page.order.last().is_none_or(precedes) {
             true => page.len(),
@@ -321,8 +325,8 @@ impl Pages {
         let mut target = mem::take(&mut self.pages[to]);
         let end = target.len();
         for rank in (from.rank..self.pages[from.page].len()).rev() {
-            let (entry, removes) = self.take(Position { rank, ..from });
-            let (dot, key) = (entry.dot(), self.pages[from.page].key(&entry));
+            let (entry, span, removes) = self.take(Position { rank, ..from });
+            let (dot, key) = (entry.dot(), self.pages[from.page].text(span));
             let index = target.insert(end, key, entry, removes);
             self.live_dots[dot.author as usize].set(dot.n, slot_of(to, index));
         }
@@ -332,9 +336,9 @@ impl Pages {
     }
 
     /// Takes an entry out of its page. The caller updates the index of its dot.
-    fn take(&mut self, Position { page: number, rank }: Position) -> (EntrySlot, Removes) {
+    fn take(&mut self, Position { page: number, rank }: Position) -> (EntrySlot, KeySpan, Removes) {
         let page = &mut self.pages[number];
-        let index = usize::from(page.order[rank]);
+        let index = page.at(rank);
         let taken = page.remove(rank);
         if let Some(moved) = page.entries.get(index).map(EntrySlot::dot) {
             self.live_dots[moved.author as usize].set(moved.n, slot_of(number, index));

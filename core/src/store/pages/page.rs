@@ -12,8 +12,8 @@ const GROWTH: usize = 16;
 const LENGTH_BITS: u32 = 12;
 
 /// The place of a key in the buffer of its page.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::store) struct KeySpan(u32);
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeySpan(u32);
 
 #[derive(Clone, Debug)]
 pub(super) struct Page {
@@ -21,6 +21,8 @@ pub(super) struct Page {
     pub(super) entries: Vec<EntrySlot>,
     /// The indexes of the entries: by key, and the winner of each key first.
     pub(super) order: Vec<u8>,
+    /// By the index of the entry. They lie apart from the entries, so that a search loads only one.
+    spans: Vec<KeySpan>,
     /// The keys of removed entries stay until it is full.
     keys: String,
     /// By the index of the entry. It ends early, because the first write of a key removes nothing.
@@ -39,6 +41,7 @@ impl Default for Page {
         Self {
             entries: Vec::new(),
             order: Vec::new(),
+            spans: Vec::new(),
             keys: String::new(),
             removes: Vec::new(),
             bound: Key::new(),
@@ -54,9 +57,9 @@ impl Page {
         self.order.len()
     }
 
-    /// Returns the entry at a place in the order.
-    pub(super) fn at(&self, rank: usize) -> &EntrySlot {
-        &self.entries[usize::from(self.order[rank])]
+    /// Returns the index of the entry at a place in the order.
+    pub(super) fn at(&self, rank: usize) -> usize {
+        usize::from(self.order[rank])
     }
 
     /// Returns the place of an entry in the order.
@@ -69,9 +72,14 @@ impl Page {
     }
 
     #[inline(always)]
-    pub(super) fn key(&self, entry: &EntrySlot) -> &str {
-        let start = (entry.key.0 >> LENGTH_BITS) as usize;
-        &self.keys[start..start + entry.key.len()]
+    pub(super) fn key(&self, index: usize) -> &str {
+        self.text(self.spans[index])
+    }
+
+    #[inline(always)]
+    pub(super) fn text(&self, span: KeySpan) -> &str {
+        let start = (span.0 >> LENGTH_BITS) as usize;
+        &self.keys[start..start + span.len()]
     }
 
     pub(super) fn removes(&self, index: usize) -> Removes {
@@ -79,10 +87,11 @@ impl Page {
     }
 
     /// Adds an entry at a place in the order, and returns its index.
-    pub(super) fn insert(&mut self, rank: usize, key: &str, mut entry: EntrySlot, removes: Removes) -> usize {
+    pub(super) fn insert(&mut self, rank: usize, key: &str, entry: EntrySlot, removes: Removes) -> usize {
         let index = self.len();
         if index == self.entries.capacity() {
             self.entries.reserve_exact(GROWTH);
+            self.spans.reserve_exact(GROWTH);
         }
         if self.keys.len() + key.len() > self.keys.capacity() {
             self.compact_keys(key.len());
@@ -91,16 +100,16 @@ impl Page {
             self.removes.resize(index, Removes::NONE);
             self.removes.push(removes);
         }
-        entry.key = KeySpan::append(&mut self.keys, key);
+        self.spans.push(KeySpan::append(&mut self.keys, key));
         self.entries.push(entry);
         self.order.insert(rank, index as u8);
         index
     }
 
     /// Removes the entry at a place in the order. The entry with the last index takes its index.
-    /// [`Self::key`] finds its key until the next insertion or [`Self::shrink`].
-    pub(super) fn remove(&mut self, rank: usize) -> (EntrySlot, Removes) {
-        let (index, last) = (usize::from(self.order[rank]), self.len() - 1);
+    /// [`Self::text`] finds its key until the next insertion or [`Self::shrink`].
+    pub(super) fn remove(&mut self, rank: usize) -> (EntrySlot, KeySpan, Removes) {
+        let (index, last) = (self.at(rank), self.len() - 1);
         let last_rank = self.rank_of(last);
         self.order[last_rank] = index as u8;
         self.order.remove(rank);
@@ -109,7 +118,7 @@ impl Page {
             *place = last_removes;
         }
         self.removes.truncate(last);
-        (self.entries.swap_remove(index), removes)
+        (self.entries.swap_remove(index), self.spans.swap_remove(index), removes)
     }
 
     /// Reserves as much memory as a full page has needed. That page gives back its spare memory.
@@ -117,6 +126,7 @@ impl Page {
         full.keys.shrink_to_fit();
         self.entries.reserve_exact(full.len());
         self.order.reserve_exact(full.len());
+        self.spans.reserve_exact(full.len());
         let key_bytes = full.key_bytes();
         self.keys.reserve_exact(key_bytes + key_bytes / 8);
     }
@@ -125,6 +135,7 @@ impl Page {
     pub(super) fn shrink(&mut self) {
         if self.entries.capacity() > self.len() + 2 * GROWTH {
             self.entries.shrink_to(self.len() + GROWTH);
+            self.spans.shrink_to(self.len() + GROWTH);
             self.removes.shrink_to_fit();
             self.compact_keys(0);
         }
@@ -133,7 +144,7 @@ impl Page {
     /// Returns the bytes of the keys that are in use. Only those may decide the size of a buffer,
     /// which keeps it within the offsets of a [`KeySpan`].
     fn key_bytes(&self) -> usize {
-        self.entries.iter().map(|entry| entry.key.len()).sum()
+        self.spans.iter().map(|span| span.len()).sum()
     }
 
     fn search_order(&self, index: usize) -> usize {
@@ -145,7 +156,7 @@ impl Page {
         let bytes = room + self.key_bytes();
         let mut keys = String::with_capacity(bytes + bytes / 4);
         for index in 0..self.len() {
-            self.entries[index].key = KeySpan::append(&mut keys, self.key(&self.entries[index]));
+            self.spans[index] = KeySpan::append(&mut keys, self.key(index));
         }
         self.keys = keys;
     }
