@@ -40,9 +40,7 @@ impl Replica {
     pub(in crate::replica) fn report_changes(&mut self, changes: Vec<Change>) {
         if !changes.is_empty() {
             self.queries.get_mut().on_changes(&changes);
-            changes
-                .iter()
-                .for_each(|change| self.texts.get_mut().on_changed(&change.key));
+            self.texts.get_mut().on_changes(&changes);
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
     }

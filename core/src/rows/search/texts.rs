@@ -17,7 +17,7 @@ use crate::{
     id::Dot,
     ordered::{OrderedMap, OrderedSet},
     rows::{RowKey, entries_of},
-    store::{Scan, Store},
+    store::{Change, Scan, Store},
     wire::bytes::{Reader, Writer as _},
 };
 
@@ -133,15 +133,15 @@ impl SearchTexts {
         self.unsaved.insert(name & !NAME_MASK);
     }
 
-    /// Drops the text of a document whose update has come or gone.
-    pub(crate) fn on_changed(&mut self, key: &str) {
+    /// Drops the texts of the documents whose updates have come or gone.
+    pub(crate) fn on_changes(&mut self, changes: &[Change]) {
         if matches!(self.check, Check::Unused) {
             return;
         }
         while let Some(key) = self.expired.pop() {
             self.missing.insert(key);
         }
-        if let Some((head, field)) = split_update(key) {
+        for (head, field) in changes.iter().filter_map(|change| split_update(&change.key)) {
             self.drop_text(name_of(head, field));
             self.missing.insert(missing_key(head, field));
         }
