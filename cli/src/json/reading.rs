@@ -70,7 +70,7 @@ pub(crate) fn encode_fields(mut fields: Vec<(&str, Vec<u8>)>) -> Vec<u8> {
     out
 }
 
-/// Iterates over the numbers of valid JSON, without signs. The parser gives only their values.
+/// Iterates over the unsigned number literals of valid JSON, which the parser would round.
 fn numbers_in(text: &str) -> impl Iterator<Item = &str> {
     let (mut is_in_string, mut is_escaped) = (false, false);
     let is_separator = move |char: char| {

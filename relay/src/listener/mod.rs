@@ -59,8 +59,8 @@ use crate::{
     tasks::Tasks,
 };
 
-/// A transport can tell the swarm only addresses. A connection from a page that is not allowed has
-/// this path, followed by the page's origin.
+/// The path prefix that marks a refused origin. A transport passes only addresses to the swarm, so
+/// the origin follows it in the address.
 const BARRED_PATH: &str = "/barred/";
 
 /// The libp2p transport. It listens and does not dial.

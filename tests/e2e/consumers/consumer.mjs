@@ -20,7 +20,8 @@ const COMMAND_TIMEOUT_MS = 300_000;
 
 /**
  * Runs a command and returns its output. The error of a failed one has all that it printed.
- * @param {string | { cwd: string, env?: object, timeout?: number }} place a folder
+ * @param {string | { cwd: string, env?: object, timeout?: number }} place
+ *   a folder, optionally with variables and a timeout in milliseconds
  */
 export function runIn(place, command, ...args) {
   const cwd = place.cwd ?? place;

@@ -31,7 +31,7 @@ pub struct SearchTexts {
     texts: OrderedMap<u64, Text>,
     /// The documents without a text, each as its collection, field and id.
     missing: OrderedSet<Key>,
-    /// Those that have expired. They are missing again after a change, which may bring them back.
+    /// The expired documents. The next change marks them as missing, because it may revive them.
     expired: Vec<Key>,
     /// The buckets that differ from their records.
     unsaved: OrderedSet<u64>,
@@ -133,7 +133,7 @@ impl SearchTexts {
         self.unsaved.insert(name & !NAME_MASK);
     }
 
-    /// Drops the texts of the documents whose updates have come or gone.
+    /// Invalidates the cached text of each changed document.
     pub(crate) fn on_changes(&mut self, changes: &[Change]) {
         if matches!(self.check, Check::Unused) {
             return;

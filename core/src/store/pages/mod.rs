@@ -287,7 +287,7 @@ impl Pages {
             return Position { page, rank: 0 };
         }
         // Ascending keys would leave each page half empty.
-        let is_ascending = rank > len / 2 && usize::from(page.order[rank - 1]) == len - 1;
+        let is_ascending = rank > len / 2 && page.at(rank - 1) == len - 1;
         let kept = if is_ascending { rank } else { len / 2 };
         let upper = self.add_page(lower, page.key(page.at(kept)).into(), Page::default());
         self.transfer(

@@ -21,7 +21,7 @@ pub(super) struct Page {
     pub(super) entries: Vec<EntrySlot>,
     /// The indexes of the entries: by key, and the winner of each key first.
     pub(super) order: Vec<u8>,
-    /// By the index of the entry. They lie apart from the entries, so that a search loads only one.
+    /// The key of each entry, by its index. A binary search reads these and not the larger entries.
     spans: Vec<KeySpan>,
     /// The keys of removed entries stay until it is full.
     keys: String,
@@ -58,6 +58,7 @@ impl Page {
     }
 
     /// Returns the index of the entry at a place in the order.
+    #[inline(always)]
     pub(super) fn at(&self, rank: usize) -> usize {
         usize::from(self.order[rank])
     }
@@ -65,7 +66,7 @@ impl Page {
     /// Returns the place of an entry in the order.
     pub(super) fn rank_of(&self, index: usize) -> usize {
         // Entries that were loaded lie in order.
-        match usize::from(self.order[index]) == index {
+        match self.at(index) == index {
             true => index,
             false => self.search_order(index),
         }
@@ -107,7 +108,7 @@ impl Page {
     }
 
     /// Removes the entry at a place in the order. The entry with the last index takes its index.
-    /// [`Self::text`] finds its key until the next insertion or [`Self::shrink`].
+    /// The span is valid for [`Self::text`] until the next insertion or [`Self::shrink`].
     pub(super) fn remove(&mut self, rank: usize) -> (EntrySlot, KeySpan, Removes) {
         let (index, last) = (self.at(rank), self.len() - 1);
         let last_rank = self.rank_of(last);

@@ -79,7 +79,7 @@ impl<'a> Iterator for Walk<'a> {
             self.ranks.start += 1;
             self.ranks.start - 1
         };
-        let index = usize::from(self.page.order[rank]);
+        let index = self.page.at(rank);
         Some(PagedEntry {
             slot: slot_of(self.number, index),
             entry: &self.page.entries[index],

@@ -4,8 +4,8 @@ import type { Status as EngineStatus } from '../../gossipstore.js';
 /** Where the data of a store is, whom it is connected to, and why something does not work. */
 export interface Status extends Omit<EngineStatus, 'refused' | 'confirmation'> {
   /**
-   * Present if a mailbox has confirmed all writes that are here. Unlike the state of a mailbox,
-   * that holds while the relay is down. A reload may lose a confirmation of the last minute.
+   * True if a mailbox has confirmed all local writes, and otherwise absent. It stays true while
+   * the relay is down. A reload may lose a confirmation of the last minute.
    */
   readonly inMailbox?: boolean;
 }
