@@ -57,7 +57,9 @@ impl Capacity {
     }
 
     pub(super) fn measured_window(&self, direction: Direction) -> usize {
-        let milliseconds = 1_000 + self.round_trip().as_millis() as usize;
+        // An interruption repeats the window, so it is no larger than the round trip asks for.
+        let round_trip = self.round_trip().as_millis() as usize;
+        let milliseconds = (750 + round_trip).min(1_000) + round_trip;
         (self.bytes_per_second(direction) / 1_000).saturating_mul(milliseconds)
     }
 
