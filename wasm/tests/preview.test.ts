@@ -108,6 +108,18 @@ it('includes an earlier write to its collection, and follows later ones', async 
   expect(view.current.slice(0, 3).map(({ id }) => id)).toEqual(['top', '3', '29999']);
 });
 
+it('is stored for a view that the disk has answered, without a write or a close', { timeout: 60_000 }, async () => {
+  const { directory } = await filled();
+  const query = { orderBy: 'likes', limit: 5 } as const;
+  const batch = vi.spyOn(ClassicLevel.prototype, 'batch');
+  onTestFinished(() => batch.mockRestore());
+  await using store = await GossipStore.open('large', { relays: [], storage: { directory } });
+  await cardsOf(store).view(query).ready;
+  const hasPage = ({ key, value }: { key: Uint8Array; value?: Uint8Array }) =>
+    key.join() === '0,1' && !Buffer.from(value ?? []).includes('29999');
+  await expect.poll(() => batch.mock.calls.flat(2).some((write) => hasPage(write as never)), { timeout: 30_000 }).toBe(true);
+});
+
 it('is kept with a view for each of many cards and a key that expires, until a shown row expires', {
   timeout: 60_000,
 }, async () => {

@@ -51,6 +51,9 @@ export class Preview {
   start(): void {
     this.#phase = 'open';
     if (this.#pages && this.#store.revision === 0) this.#pages.save(this.#store);
+    // The disk may have answered these, and then they do not come again.
+    this.#hasNewRequest = [...this.#requests.values()].some((request) => !this.#pages?.has(request));
+    if (this.#hasNewRequest) this.#rewriteWhenIdle();
   }
 
   /** Notes a request. Returns its stored answer, if it has a current one. */

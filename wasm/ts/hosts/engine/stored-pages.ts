@@ -25,6 +25,9 @@ const PATCH_ROWS_MAX = 32;
 /** Encoded pages by the keys of their requests. `undefined` if one could not be stored. */
 type Pages = Map<string, Uint8Array | undefined>;
 
+/** A page of rows, each encoded by itself under its id. An edit then encodes only its own row. */
+type PackedPage = Omit<RowPage, 'rows'> & { readonly rows: Map<string, Uint8Array> };
+
 interface Base {
   /** A random number, which its patches repeat. */
   readonly id: number;
@@ -33,15 +36,12 @@ interface Base {
 }
 
 interface Patch {
-  /**
-   * The id of its base. Releases that ask the engine in another way call it `id`, so neither takes
-   * the pages of the other.
-   */
-  readonly base: number;
+  /** The id of its base. Each layout of the records has another name for it, and ignores the rest. */
+  readonly baseId: number;
   /** The pages without rows that were read again. */
   readonly pages: Pages;
-  /** The changed rows by their keys. */
-  readonly rows: Map<string, EncodedRow>;
+  /** The changed rows by their keys, encoded. */
+  readonly rows: Map<string, Uint8Array>;
   /** Whether the base has lost rows or pages since it was read. */
   hasRemovals?: boolean;
 }
@@ -51,11 +51,11 @@ export class StoredPages {
   readonly #patch: Patch;
   #isBaseSaved: boolean;
   /** The pages of rows in the base that a change has had to look at, by their keys. */
-  readonly #decoded = new Map<string, RowPage>();
+  readonly #decoded = new Map<string, PackedPage>();
 
   private constructor(base: Base, patch?: Patch) {
     this.#base = base;
-    this.#patch = patch ?? { base: base.id, pages: new Map(), rows: new Map() };
+    this.#patch = patch ?? { baseId: base.id, pages: new Map(), rows: new Map() };
     this.#isBaseSaved = patch !== undefined;
   }
 
@@ -72,7 +72,7 @@ export class StoredPages {
 
   static decode(records: readonly Uint8Array[]): StoredPages | undefined {
     const [base, patch] = records.map((bytes) => decodeValue(bytes)) as [Base, Patch];
-    return base.id === patch.base ? new StoredPages(base, patch) : undefined;
+    return base.id === patch.baseId ? new StoredPages(base, patch) : undefined;
   }
 
   get isPatched(): boolean {
@@ -86,12 +86,11 @@ export class StoredPages {
   /** Returns a page. Its rows are in any order, and may include some that it does not select. */
   find(request: PageRequest, revision: number): AnyPage | undefined {
     const bytes = this.#bytesOf(request);
-    const page = bytes && { ...(decodeValue(bytes) as AnyPage), revision };
-    if (!page || !('rows' in page) || !selectsRows(request)) return page;
-    const { rows } = this.#patch;
+    const page = bytes && { ...(decodeValue(bytes) as Page | PackedPage), revision };
+    if (!page || !('rows' in page)) return page;
     const prefix = prefixOf(request);
-    const changed = [...rows].flatMap(([key, row]) => (key.startsWith(prefix) ? [row] : []));
-    return { ...page, rows: [...page.rows, ...changed] };
+    const changed = [...this.#patch.rows].filter(([key]) => selectsRows(request) && key.startsWith(prefix));
+    return { ...page, rows: [...page.rows, ...changed].map(([, row]) => decodeValue(row) as EncodedRow) };
   }
 
   /** Adds the changes of these keys. Returns `false` if that fails; the pages are void then. */
@@ -101,7 +100,7 @@ export class StoredPages {
       const [, collection = '', id = ''] = key.split('\0');
       const page = ifReady(queryRows(store, rowRequest(collection, id)));
       if (!page || !isStorable(page)) return false;
-      if (page.rows[0]) rows.set(key, page.rows[0]);
+      if (page.rows[0]) rows.set(key, encodeValue(page.rows[0]));
       else rows.delete(key);
       if (rows.size > PATCH_ROWS_MAX) return false;
       this.#removeFromBase(key);
@@ -131,13 +130,12 @@ export class StoredPages {
       const key = keyOf(request);
       const bytes = this.#base.pages.get(key);
       if (!bytes) continue;
-      const page = this.#decoded.get(key) ?? (decodeValue(bytes) as RowPage);
-      const rest = { ...page, rows: page.rows.filter(({ id }) => prefix + id !== rowKey) };
-      this.#decoded.set(key, rest);
-      if (rest.rows.length === page.rows.length) continue;
+      const page = this.#decoded.get(key) ?? (decodeValue(bytes) as PackedPage);
+      this.#decoded.set(key, page);
+      const id = rowKey.slice(prefix.length);
       // The position at which a page ends has the sorted values of its last row.
-      const endsAtRow = page.last !== undefined && rest.rows.at(-1) !== page.rows.at(-1);
-      this.#replaceInBase(key, endsAtRow ? undefined : encodeValue(rest));
+      const endsAtRow = page.last !== undefined && [...page.rows.keys()].at(-1) === id;
+      if (page.rows.delete(id)) this.#replaceInBase(key, endsAtRow ? undefined : encodeValue(page));
     }
   }
 
@@ -183,8 +181,10 @@ function selectsRows(request: PageRequest): boolean {
 }
 
 function encodePage(page: AnyPage | undefined): Uint8Array | undefined {
-  const bytes = page && isStorable(page) ? encodeValue(page) : undefined;
-  return bytes && bytes.length <= PAGE_BYTES_MAX ? bytes : undefined;
+  if (!page || !isStorable(page)) return undefined;
+  const rows = 'rows' in page && new Map(page.rows.map((row) => [row.id, encodeValue(row)]));
+  const bytes = encodeValue(rows ? { ...page, rows } : page);
+  return bytes.length <= PAGE_BYTES_MAX ? bytes : undefined;
 }
 
 /** Returns whether a page is small, and lacks no value that may arrive without another event. */

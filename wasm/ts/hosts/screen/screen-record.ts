@@ -13,11 +13,13 @@ type OpenRequest = Calls['open']['request'];
 
 export const SCREEN_KEY = 'screen';
 
-/** Beyond these, hashing the records would delay the start, or an edit. */
+/** Beyond these, reading and hashing the records would delay the start, or an edit. */
+const COMMITS_MAX = 32;
 const RECORDS_MAX = 1_024;
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** The first key after the journal, and those of the preview; see `core/src/disk/record.rs`. */
+/** The keys around the journal, and those of the preview; see `core/src/disk/record.rs`. */
+const JOURNAL_START = Uint8Array.of(1);
 const JOURNAL_END = Uint8Array.of(2);
 const BASE_KEY = '0,1';
 const PATCH_KEY = '0,7';
@@ -47,6 +49,9 @@ export function mayHaveScreen({ storageKey, isInspection, isInPassing }: OpenReq
 /** Returns `undefined` if the disk has no preview, or a long journal. */
 export async function readDiskState(database: OpenedDatabase, request: OpenRequest): Promise<DiskState | undefined> {
   const range = IDBKeyRange.upperBound(JOURNAL_END, true);
+  // Counted first, because the journal of an import has many megabytes until its checkpoint.
+  const journal = IDBKeyRange.bound(JOURNAL_START, JOURNAL_END, false, true);
+  if ((await database.read<number>(RECORDS, (objects) => objects.count(journal))) > COMMITS_MAX) return undefined;
   let keys: IDBRequest<IDBValidKey[]> | undefined;
   const [settings, records] = await Promise.all([
     database.readSettings(),
