@@ -75,6 +75,8 @@ pub(crate) struct LinkedPeer {
     pub(super) report: PathReport,
     /// Whether it has said that it keeps the store only in memory.
     pub(super) is_in_memory: bool,
+    /// Whether it runs in this process, and so is lost with this device.
+    is_on_this_device: bool,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
 }
@@ -85,6 +87,7 @@ impl LinkedPeer {
             id,
             report,
             is_in_memory: false,
+            is_on_this_device: false,
             bytes_in: 0,
             bytes_out: 0,
         }
@@ -160,12 +163,17 @@ impl Links {
         }
     }
 
+    pub(super) fn set_on_this_device(&mut self, peer: Peer) {
+        if let Some(linked) = self.get_mut(peer) {
+            linked.is_on_this_device = true;
+        }
+    }
+
     /// Returns the linked members whose copies do not count, if they have changed.
-    pub(super) fn update_ignored_copies(&mut self, counts_memory: bool) -> Option<Vec<Peer>> {
-        let ignored = self
-            .peers
-            .iter()
-            .filter(|(_, linked)| linked.is_in_memory && !counts_memory);
+    pub(super) fn update_ignored_copies(&mut self, counts_memory: bool, has_mailboxes: bool) -> Option<Vec<Peer>> {
+        let is_ignored =
+            |linked: &LinkedPeer| linked.is_in_memory && !counts_memory || linked.is_on_this_device && has_mailboxes;
+        let ignored = self.peers.iter().filter(|(_, linked)| is_ignored(linked));
         let ignored = Vec::from_iter(ignored.map(|(peer, _)| *peer));
         (mem::replace(&mut self.ignored_copies, ignored) != self.ignored_copies).then(|| self.ignored_copies.clone())
     }

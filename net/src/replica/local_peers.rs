@@ -48,6 +48,7 @@ impl LocalConnection {
         let to_other = LocalEnd::open(one, None, credential(other))?;
         let to_one = LocalEnd::open(other, None, credential(one)).inspect_err(|_| to_other.close(false))?;
         for (end, peer_store) in [(to_other, other), (to_one, one)] {
+            end.store.lock().links.set_on_this_device(end.peer);
             if peer_store.with_disk(|disk, _| disk.is_in_memory()) {
                 end.store.lock().links.set_in_memory(end.peer);
             }

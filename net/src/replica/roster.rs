@@ -202,8 +202,9 @@ impl State {
 
     /// Tells the replica which members confirm none of its writes.
     pub(super) fn update_ignored_copies(&mut self) {
-        let counts_memory = saving::counts_memory(self.disk.kind(), self.relays.has_mailboxes());
-        if let Some(peers) = self.links.update_ignored_copies(counts_memory) {
+        let has_mailboxes = self.relays.has_mailboxes();
+        let counts_memory = saving::counts_memory(self.disk.kind(), has_mailboxes);
+        if let Some(peers) = self.links.update_ignored_copies(counts_memory, has_mailboxes) {
             self.feed_replica(Input::IgnoreCopies { peers });
         }
     }

@@ -1,6 +1,8 @@
 //! Whose copy counts for `saved` and `pending`.
 
-use gossipstore_net::{MailboxState, Opening, Options, SyncState, open_stored, storage::RedbStorage, summarize};
+use gossipstore_net::{
+    MailboxState, Opening, Options, Secret, SyncState, open_stored, storage::RedbStorage, summarize,
+};
 
 use super::{
     mailbox::{open, spawn_sync, start, until_saved, until_states},
@@ -27,6 +29,23 @@ async fn a_member_in_memory_is_no_copy_beside_a_full_mailbox() {
     let writer = Member::stored("mailbox", &relay, &file).await;
     let _with_disk = Member::stored("mailbox", &relay, &folder.path().join("other")).await;
     writer.until_status("a copy", |status| status.pending == 0).await;
+}
+
+#[tokio::test]
+async fn a_store_of_the_same_process_is_no_copy_beside_a_full_mailbox() {
+    let relay =
+        RunningRelay::start_with_mailboxes(|options| options.mailboxes.as_mut().unwrap().mailbox_bytes = 50_000).await;
+    let folder = tempfile::tempdir().unwrap();
+    let writer = Member::stored("mailbox", &relay, &folder.path().join("writer")).await;
+    spawn_sync(&writer);
+    let storage = storage_at(&folder.path().join("beside")).await;
+    let options = Options::new("mailbox").secret(Secret::from_name("mailbox"));
+    let beside = Member::run(open_stored(options, storage).await.unwrap());
+    super::local::link(&writer, &beside);
+    writer.put("large", &random_text(100_000)).await;
+    until_states(&writer, &[MailboxState::Waiting]).await;
+    writer.until_in_sync_with(1).await;
+    assert_eq!((beside.len(), writer.handle.status().pending), (1, 1));
 }
 
 #[tokio::test]
