@@ -1,4 +1,4 @@
-/** The limits of `docs/limits.md` on data: each is taken at its value, and refused just past it. */
+/** The limits of `docs/limits.md` that a call meets: each holds at its value, and not past it. */
 import { add, assign, defineCollection, defineSchema, type GossipStore, increment, typed } from '@gossipstore/core';
 import { expect, it } from 'vitest';
 import { member } from './store.js';
@@ -40,6 +40,18 @@ const LIMITS: [name: string, limit: number, use: (store: GossipStore, size: numb
     65_536,
     (store, size) => store.transaction((tx) => names(size).forEach((key) => void tx.set(key, 1))),
   ],
+  [
+    'the reads of a transaction',
+    65_536,
+    (store, size) =>
+      store.transaction(async (tx) => {
+        await Promise.all(names(size).map((key) => tx.has(key)));
+        tx.set('key', 1);
+      }),
+  ],
+  // Its encoding has three bytes more.
+  ['a presence', 4 * KIB - 3, (store, size) => store.presence.set(text(size))],
+  ['a token', 8 * KIB, (_, size) => member({ relays: ['ws://127.0.0.1:1'], token: text(size) })],
   ['a value in `where`', KIB, (store, size) => store.collection('c').find({ where: { f: text(size) } })],
   ['a search', 1_000, async (_, size) => (await withDeclaration({ search: ['f0'] })).find({ search: text(size) })],
   ['the fields of a history', 32, (_, size) => withDeclaration({ history: names(size) })],
@@ -50,4 +62,19 @@ it.for(LIMITS)('%s has up to %i', { timeout: 60_000 }, async ([, limit, use]) =>
   await use(await member(), limit);
   const past = member().then((store) => use(store, limit + 1));
   await expect(past).rejects.toMatchObject({ name: 'GossipStoreError', code: expect.not.stringMatching('Internal') });
+});
+
+it('undoes up to 100 steps', async () => {
+  const store = await member();
+  const rows = store.collection<{ n: number }>('c');
+  await rows.insertMany([{ id: 'i', n: 0 }], { undoable: false });
+  for (let n = 1; n <= 101; n += 1) await rows.update('i', { n });
+  for (let step = 0; step < 101 && store.canUndo; step += 1) await store.undo();
+  expect(await rows.get('i')).toMatchObject({ n: 1 });
+});
+
+it('refuses a file above 8 GiB before it reads it', async () => {
+  // Node has no blob of that size.
+  const file = Object.defineProperty(new Blob(['x']), 'size', { value: 8 * KIB ** 3 + 1 });
+  await expect(member().then((store) => store.set('key', file))).rejects.toMatchObject({ code: 'TooLarge' });
 });

@@ -273,6 +273,21 @@ fn the_owner_appoints_at_most_8_admins() {
 }
 
 #[test]
+fn a_store_has_up_to_1000_members_and_further_newcomers_wait() {
+    let mut owner = owner();
+    let tickets = [(); 2].map(|()| invite(&mut owner, Role::Writer, 1_000));
+    let joins = Vec::from_iter((1..1_000).map(|number| join(&tickets[0], number)));
+    for joins in joins.chunks(WAITING_MAX) {
+        owner.merge(joins, NOW).unwrap();
+    }
+    assert_eq!((owner.log().members().len(), owner.log().waiting().count()), (1_000, 0));
+    owner.merge(&[join(&tickets[1], 1_000)], NOW).unwrap();
+    assert_eq!((owner.log().members().len(), owner.log().waiting().count()), (1_000, 1));
+    let acceptance = Change::SetRole(id(1_000), Role::Reader);
+    assert_eq!(owner.apply(&acceptance, &[], NOW), Err(MemberError::TooManyMembers));
+}
+
+#[test]
 fn a_former_owner_captures_neither_a_member_nor_a_newcomer() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 9);

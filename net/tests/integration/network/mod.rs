@@ -4,6 +4,7 @@
 //! checks at each event of a node. If the condition is not met within [`support::TIMEOUT`], the
 //! test fails and prints the node's status.
 
+mod backup_limit;
 mod catch_up;
 mod discovery;
 mod files;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
-use gossipstore_net::Endpoints;
+use gossipstore_net::{Endpoints, RelayState, Status};
 
 use super::support::{Member, Proxy, RunningRelay};
 
@@ -166,4 +166,18 @@ async fn a_proxy_in_the_link_of_a_stranger_carries_no_other_store() {
         others.last().unwrap().until_in_sync_with(1).await;
     }
     assert_eq!(peer_ids(&others).len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_257th_store_gets_another_connection() {
+    let relay = RunningRelay::start().await;
+    let (proxy, device) = (Proxy::start(&relay).await, Endpoints::default());
+    let mut stores = Vec::new();
+    for n in 1..=257 {
+        let store = Member::open_on(&device, &format!("store {n}"), &proxy.address);
+        let is_connected = |status: &Status| status.relays.iter().any(|relay| relay.state == RelayState::Connected);
+        store.until_status("the relay", is_connected).await;
+        stores.push(store);
+        assert_eq!(proxy.connections.load(Ordering::Relaxed), if n <= 256 { 1 } else { 2 });
+    }
 }

@@ -452,6 +452,34 @@ async fn a_full_mailbox_can_be_merged() {
 }
 
 #[tokio::test]
+async fn a_mailbox_lists_up_to_256_packs() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    for pack in 1..=256 {
+        mailbox.put_whole(pack, &[], b"pack", b"").await;
+    }
+    assert_eq!(mailbox.put(257, None, &[]).await, Err(Some(507)));
+    mailbox.put(258, None, &[1]).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_files_of_a_mailbox_have_up_to_their_size() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &["--max-files-mib", "1"]);
+    for (access, total, expected) in [(1, 1 << 20, Ok(())), (2, (1 << 20) + 1, Err(Some(507)))] {
+        let write = Action::Write {
+            id: FileId([1; 16]),
+            offset: 0,
+            total,
+            bytes: &[7; 100_000],
+        };
+        let mailbox = Mailbox::at(&relay, access).await;
+        assert_eq!(mailbox.send(write).await.map(drop), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_mailbox_above_a_lowered_limit_takes_a_new_key_pack() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &[]);

@@ -145,6 +145,37 @@ impl Client {
         .await
     }
 
+    /// Opens one more connection to the relay. Returns whether the relay serves it.
+    pub(crate) async fn is_served(&mut self) -> bool {
+        use rendezvous::client::Event;
+        self.swarm.dial(self.relay.clone()).unwrap();
+        let is_connected = self.until("the end of a dial", |event| match event {
+            SwarmEvent::ConnectionEstablished { .. } => Some(true),
+            SwarmEvent::OutgoingConnectionError { .. } => Some(false),
+            _ => None,
+        });
+        if !is_connected.await {
+            return false;
+        }
+        let rendezvous = &mut self.swarm.behaviour_mut().rendezvous;
+        rendezvous.discover(Some(named("store")), None, None, self.relay_peer);
+        self.until("an answer or the end", |event| match event {
+            SwarmEvent::Behaviour(BehaviourEvent::Rendezvous(Event::Discovered { .. })) => Some(true),
+            SwarmEvent::ConnectionClosed { .. } => Some(false),
+            _ => None,
+        })
+        .await
+    }
+
+    /// Returns the peer of the next connection that ends.
+    pub(crate) async fn until_closed(&mut self) -> PeerId {
+        self.until("the end of a connection", |event| match event {
+            SwarmEvent::ConnectionClosed { peer_id, .. } => Some(peer_id),
+            _ => None,
+        })
+        .await
+    }
+
     /// Closes one connection and waits for its end.
     pub(crate) async fn close(&mut self, connection: ConnectionId) {
         assert!(self.swarm.close_connection(connection));

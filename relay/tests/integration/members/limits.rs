@@ -1,9 +1,11 @@
 //! Tests of the relay's limits, from the point of view of a member that exceeds them.
 
-use gossipstore_relay::Limits;
-use libp2p::rendezvous::ErrorCode;
+use std::time::Duration;
 
-use super::client::{Client, DEFAULT_TTL_SECONDS, TIMEOUT, start, until_found};
+use gossipstore_relay::{Limits, Options};
+use libp2p::{Multiaddr, PeerId, rendezvous::ErrorCode};
+
+use super::client::{Client, DEFAULT_TTL_SECONDS, TIMEOUT, options, proxied_as, start, start_with, until_found};
 
 #[tokio::test]
 async fn rejects_registrations_beyond_the_longest_lifetime() {
@@ -101,4 +103,102 @@ async fn a_full_relay_renews_reservations_and_reuses_freed_ones() {
     tokio::time::timeout(TIMEOUT, async { while another.reserve().await.is_none() {} })
         .await
         .expect("the reservation did not become free");
+}
+
+/// Starts a relay on which any two clients may have a circuit.
+async fn start_open(limits: Limits) -> (Multiaddr, PeerId) {
+    start_with(Options {
+        limits,
+        carries_any: true,
+        ..options()
+    })
+    .await
+}
+
+/// Returns how many of `count` circuits one client opens, each to a member of its own.
+async fn circuits_opened(dialer: &mut Client, relay: &(Multiaddr, PeerId), count: usize) -> usize {
+    let (mut members, mut opened) = (Vec::new(), 0);
+    for _ in 0..count {
+        let mut member = Client::new(relay);
+        member.reserve().await.unwrap();
+        opened += usize::from(dialer.reach(&mut member).await);
+        members.push(member);
+    }
+    opened
+}
+
+#[tokio::test]
+async fn a_device_has_up_to_128_circuits() {
+    let relay = start_open(Limits::default()).await;
+    assert_eq!(circuits_opened(&mut Client::new(&relay), &relay, 129).await, 128);
+}
+
+#[tokio::test]
+async fn the_relay_has_up_to_its_number_of_circuits() {
+    let relay = start_open(Limits {
+        circuits: 3,
+        ..Limits::default()
+    })
+    .await;
+    assert_eq!(circuits_opened(&mut Client::new(&relay), &relay, 4).await, 3);
+}
+
+#[tokio::test]
+async fn an_address_has_four_circuits_for_each_of_its_connections() {
+    let relay = start_open(Limits {
+        connections_per_address: 2,
+        ..Limits::default()
+    })
+    .await;
+    let mut dialer = Client::new(&proxied_as("203.0.113.8", &relay).await);
+    assert_eq!(circuits_opened(&mut dialer, &relay, 9).await, 8);
+}
+
+#[tokio::test]
+async fn a_circuit_ends_after_its_duration() {
+    let relay = start_open(Limits {
+        circuit_duration: Duration::from_secs(2),
+        ..Limits::default()
+    })
+    .await;
+    let [mut member, mut dialer] = [(); 2].map(|()| Client::new(&relay));
+    member.reserve().await;
+    assert!(dialer.reach(&mut member).await);
+    let peers = [member.peer(), dialer.peer()];
+    assert_eq!(tokio::join!(dialer.until_closed(), member.until_closed()), peers.into());
+}
+
+#[tokio::test]
+async fn an_address_has_up_to_its_number_of_connections() {
+    let relay = start(Limits {
+        connections_per_address: 3,
+        ..Limits::default()
+    })
+    .await;
+    let proxied = proxied_as("203.0.113.8", &relay).await;
+    let mut clients = [(); 4].map(|()| Client::new(&proxied));
+    for (index, client) in clients.iter_mut().enumerate() {
+        assert_eq!(client.is_served().await, index < 3);
+    }
+}
+
+#[tokio::test]
+async fn a_device_has_up_to_four_connections() {
+    let relay = start(Limits::default()).await;
+    let key = libp2p::identity::Keypair::generate_ed25519();
+    let mut clients = [(); 5].map(|()| Client::with_key(&relay, key.clone()));
+    for (index, client) in clients.iter_mut().enumerate() {
+        assert_eq!(client.is_served().await, index < 4);
+    }
+}
+
+#[test]
+fn the_defaults_are_those_of_the_manual() {
+    let limits = Limits::default();
+    assert_eq!((limits.reservations, limits.connections_per_address), (1_024, 256));
+    assert_eq!((limits.circuits, limits.circuits_per_peer), (8_192, 128));
+    assert_eq!(limits.address_bytes_per_second, 8 << 20);
+    assert_eq!(limits.circuit_bytes_per_second, 1 << 20);
+    assert_eq!(limits.circuit_bytes, 1 << 30);
+    assert_eq!(limits.circuit_duration, Duration::from_hours(2));
 }
