@@ -347,6 +347,12 @@ pub(crate) enum RowsCommand {
     },
     /// Prints a row: its fields, "id", "updatedAt", "updatedBy" and "conflicts".
     Get { collection: String, id: String },
+    /// Prints the plain text of a document, as a JSON string.
+    Text {
+        collection: String,
+        id: String,
+        field: String,
+    },
     /// Sets the fields of a JSON object, such as '{"done":true}', and leaves the others. Reads
     /// standard input for -.
     Update {

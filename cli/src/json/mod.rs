@@ -46,6 +46,14 @@ mod tests {
     }
 
     #[test]
+    fn refuses_a_repeated_name_at_any_depth() {
+        for text in [r#"{"a":1,"a":2}"#, r#"[{"b":{"a":{"c":1},"\u0061":2}}]"#] {
+            assert!(stored(text).unwrap_err().contains("twice"), "{text}");
+        }
+        stored(r#"{"a:":"\":","b":[{"a:":"\\"},{"a:":1}]}"#).unwrap();
+    }
+
+    #[test]
     fn prints_and_reads_each_type_of_the_package() {
         for (hex, text) in [
             ("1b001fffffffffffff", "9007199254740991"),

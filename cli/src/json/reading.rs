@@ -16,10 +16,16 @@ const INEXACT_DIGITS_MIN: usize = 16;
 /// The most seconds of a `Date`, before or after 1970.
 const DATE_SECONDS_MAX: f64 = 8.64e12;
 
-/// Parses JSON. It refuses an integer that a number of JavaScript would change, such as a long id.
+/// Parses JSON. It refuses an integer that a number of JavaScript would change, such as a long id,
+/// and an object with a repeated name.
 pub(crate) fn parse(text: &str) -> Result<Json, String> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let value = serde_json::from_str(text).map_err(|error| format!("it is not JSON ({error})"))?;
+    // The parser keeps only the last value of a name.
+    let mut is_outside = outside_strings();
+    if text.chars().filter(|char| is_outside(*char) && *char == ':').count() != count_names(&value) {
+        return Err("an object has a name twice; keep one of its values".into());
+    }
     let is_rounded = |number: &&str| {
         let digits = &match number.split_once('.') {
             Some((whole, fraction)) if fraction.bytes().all(|byte| byte == b'0') => whole,
@@ -72,13 +78,26 @@ pub(crate) fn encode_fields(mut fields: Vec<(&str, Vec<u8>)>) -> Vec<u8> {
 
 /// Iterates over the unsigned number literals of valid JSON, which the parser would round.
 fn numbers_in(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_outside = outside_strings();
+    text.split(move |char| !is_outside(char) || !matches!(char, '0'..='9' | '.' | 'e' | 'E'))
+}
+
+/// Returns a function that takes each character of valid JSON, and tells if no string has it.
+fn outside_strings() -> impl FnMut(char) -> bool {
     let (mut is_in_string, mut is_escaped) = (false, false);
-    let is_separator = move |char: char| {
+    move |char| {
         is_in_string ^= char == '"' && !is_escaped;
         is_escaped = char == '\\' && !is_escaped;
-        is_in_string || !matches!(char, '0'..='9' | '.' | 'e' | 'E')
-    };
-    text.split(is_separator)
+        !is_in_string
+    }
+}
+
+fn count_names(value: &Json) -> usize {
+    match value {
+        Json::Array(items) => items.iter().map(count_names).sum(),
+        Json::Object(object) => object.len() + object.values().map(count_names).sum::<usize>(),
+        _ => 0,
+    }
 }
 
 fn encoded(value: &Json) -> Result<Vec<u8>, String> {

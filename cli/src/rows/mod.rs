@@ -1,6 +1,7 @@
 //! The commands `gossipstore rows …`.
 
 mod import;
+mod text;
 
 use std::{collections::BTreeSet, process::ExitCode};
 
@@ -35,6 +36,13 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
                 return Ok(EXIT_NO_VALUE.into());
             };
             terminal::print(to_json(&id, &row)?)?;
+        }
+        RowsCommand::Text { collection, id, field } => {
+            member.sync().await?;
+            let Some(text) = text::read(store, row_key(&collection, &id)?, field).await? else {
+                return Ok(EXIT_NO_VALUE.into());
+            };
+            terminal::print(Json::from(text))?;
         }
         RowsCommand::Update {
             collection,
