@@ -138,6 +138,7 @@ impl State {
                     unresponsive: linked.report.is_unresponsive,
                     in_sync: self.replica.in_sync(*peer) == Some(true),
                     in_memory: linked.is_in_memory,
+                    is_copy: !self.links.is_copy_ignored(*peer),
                     bytes_in: linked.bytes_in,
                     bytes_out: linked.bytes_out,
                 })

@@ -220,6 +220,9 @@ pub struct PeerStatus {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
     pub in_memory: bool,
+    /// Whether a write that it has counts as saved.
+    #[serde(skip)]
+    pub(crate) is_copy: bool,
     /// Bytes of session frames and gossip messages received over this link, without protocol
     /// overhead.
     pub bytes_in: u64,

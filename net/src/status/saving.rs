@@ -22,7 +22,6 @@ impl Status {
         let reports = Reports {
             own,
             undurable: self.storage.unsaved,
-            storage: self.storage.kind,
             access: self.access,
             has_arrived: self.arrived,
             are_writes_rejected: self.writes_rejected,
@@ -54,7 +53,6 @@ struct Reports<'a> {
     own: OwnWrites,
     /// The number of writes that are not on the own disk yet.
     undurable: usize,
-    storage: StorageKind,
     access: Access,
     has_arrived: bool,
     are_writes_rejected: bool,
@@ -107,12 +105,8 @@ impl Reports<'_> {
     /// Iterates over the linked members whose copy counts. Nobody takes the writes of a reader, and
     /// nobody gets writes from one.
     fn holders(&self) -> impl Iterator<Item = &PeerStatus> {
-        let counts_memory = counts_memory(self.storage, !self.mailboxes.is_empty());
-        let writers = self
-            .peers
-            .iter()
-            .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer());
-        writers.filter(move |peer| counts_memory || !peer.in_memory)
+        let is_holder = |peer: &&PeerStatus| peer.is_copy && peer.role >= MemberRole::Writer && self.access.is_writer();
+        self.peers.iter().filter(is_holder)
     }
 
     fn is_reachable(&self, mailbox: &MailboxStatus) -> bool {

@@ -100,6 +100,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
             rtt_ms: None,
             in_sync: true,
             in_memory: false,
+            is_copy: true,
             bytes_in: 1,
             bytes_out: 2,
         }],

@@ -93,10 +93,10 @@ fn trusts_a_list_more_than_an_earlier_confirmation() {
 
 fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
     let no_files = FilesStatus::default();
+    let mut storage = StorageKind::File;
     let mut reports = Reports {
         own: OwnWrites::default(),
         undurable: 0,
-        storage: StorageKind::File,
         access: Access::Writer,
         has_arrived: true,
         are_writes_rejected: false,
@@ -125,7 +125,7 @@ fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
             Rejected => reports.are_writes_rejected = true,
             NotArrived => reports.has_arrived = false,
             Own(access) => reports.access = access,
-            NoDisk => reports.storage = StorageKind::Memory,
+            NoDisk => storage = StorageKind::Memory,
             Connecting => reports.network = Network::Connecting,
             Mailbox(state) => {
                 reports.network = Network::Relayed;
@@ -146,7 +146,7 @@ fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
             Writer => peers.push(peer(MemberRole::Writer)),
             Reader => peers.push(peer(MemberRole::Reader)),
             Behind => peers.last_mut().unwrap().in_sync = false,
-            InMemory => peers.last_mut().unwrap().in_memory = true,
+            InMemory => peers.last_mut().unwrap().is_copy = counts_memory(storage, !mailboxes.is_empty()),
             Unresponsive => peers.last_mut().unwrap().unresponsive = true,
         }
     }
@@ -182,6 +182,7 @@ fn peer(role: MemberRole) -> PeerStatus {
         unresponsive: false,
         in_sync: true,
         in_memory: false,
+        is_copy: true,
         bytes_in: 0,
         bytes_out: 0,
     }

@@ -45,7 +45,8 @@ async fn a_store_of_the_same_process_is_no_copy_beside_a_full_mailbox() {
     writer.put("large", &random_text(100_000)).await;
     until_states(&writer, &[MailboxState::Waiting]).await;
     writer.until_in_sync_with(1).await;
-    assert_eq!((beside.len(), writer.handle.status().pending), (1, 1));
+    let status = writer.handle.status();
+    assert_eq!((beside.len(), status.pending, status.sync), (1, 1, SyncState::Blocked));
 }
 
 #[tokio::test]
