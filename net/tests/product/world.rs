@@ -398,6 +398,10 @@ impl World {
             self.calls_at_loss = self.history.calls.len();
         }
         if self.random.chance(30) {
+            // The call resolves before a relay has the change.
+            if device != OWNER && role != Some(MemberRole::Writer) && self.store(OWNER).status().pending > 0 {
+                self.has_missed_removal = [true; RELAYS];
+            }
             self.switch_network(OWNER);
         }
     }
