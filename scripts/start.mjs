@@ -62,7 +62,7 @@ if (import.meta.main) {
     console.log(dim(`  the relay (${settings.relays}) and the site are running; Ctrl-C ends both`));
     console.log(`\n  Open ${bold(`http://localhost:${pagePort}/`)}\n`);
     const hint = lan
-      ? `Press Invite, and scan the code with a phone that can reach ${lan} (LAN_ADDRESS changes that).`
+      ? `Press Invite, choose a link, and scan the code with a phone that can reach ${lan} (LAN_ADDRESS changes that).`
       : 'To join with a phone, run `npm start -- --lan`.';
     console.log(dim(`  ${hint}\n`));
 

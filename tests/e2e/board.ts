@@ -90,10 +90,10 @@ export class Visitor extends BoardView {
   }
 
   /** Returns the fragment of the link that the dialog shows. */
-  async invite(kind?: string): Promise<string> {
+  async invite(kind = 'Can edit'): Promise<string> {
     await this.button('Invite').click();
-    if (kind) await this.button(kind).click();
-    if (kind) await expect(this.button(kind)).toHaveAttribute('aria-pressed', 'true');
+    await this.button(kind).click();
+    await expect(this.button(kind)).toHaveAttribute('aria-pressed', 'true');
     const link = await this.page.getByRole('dialog').getByLabel('Link', { exact: true }).inputValue();
     await this.page.keyboard.press('Escape');
     return new URL(link).hash;

@@ -100,6 +100,8 @@ async function mergePhone(name: string): Promise<void> {
   try {
     await phone.synced({ peers: 1, signal: AbortSignal.timeout(10_000) });
     if (phone.status.files.pending > 0) await fetchPhotos(board);
+    // Beside a linked writer, the board would leave the upload of those photos to it for a minute.
+    await phone.disconnect();
   } finally {
     separate();
   }

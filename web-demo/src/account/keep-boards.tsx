@@ -2,6 +2,7 @@
 import { Check, Copy, KeyRound, Lock, MonitorSmartphone, RotateCcw } from 'lucide-react';
 import { type FormEvent, useState } from 'react';
 import { useBoard } from '../board/context.js';
+import { NAMES } from '../data/sample.js';
 import type { Settings } from '../page/open.js';
 import { type Created, createAccount, keepAllBoards, type Progress } from './device.js';
 import { Action, Fault, SECRET_FIELD, Step, TaskStatus, WordList } from './parts.js';
@@ -19,8 +20,10 @@ interface WelcomeProps {
 export function Welcome({ settings, onCreated, onSignIn }: WelcomeProps) {
   const { store } = useBoard();
   const task = useTask();
-  const create = (passkey: boolean) =>
-    task.run(() => createAccount(settings, store.members.get(store.me)?.name, passkey).then(onCreated));
+  const name = store.members.get(store.me)?.name;
+  // An account brings its name to each board, where a sample name may be taken.
+  const chosen = NAMES.some((sample) => sample === name) ? undefined : name;
+  const create = (passkey: boolean) => task.run(() => createAccount(settings, chosen, passkey).then(onCreated));
   return (
     <Step>
       <p>At present, only this browser has the keys to your boards. An account keeps them for you.</p>

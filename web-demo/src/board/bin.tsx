@@ -15,7 +15,6 @@ export function Bin() {
   const { data: cards = [] } = useView(board.bin);
   const [isOpen, setOpen] = useState(false);
   useEffect(() => announceDeletes(board), [board]);
-  if (cards.length === 0 && !isOpen) return null;
   return (
     <>
       <button
@@ -35,7 +34,11 @@ export function Bin() {
                 type="button"
                 className="button small"
                 aria-label={`Bring back “${titleOf(card)}”`}
-                onClick={() => board.restore(card.id)}
+                onClick={({ currentTarget }) => {
+                  // This button goes with its card.
+                  currentTarget.closest('dialog')?.querySelector('button')?.focus();
+                  return board.restore(card.id);
+                }}
               >
                 Bring back
               </button>

@@ -26,6 +26,8 @@ export interface Slot {
 export interface CardActions {
   /** The card that the keyboard moves. In another day it is a new element, without the focus. */
   readonly focusId: RefObject<string | undefined>;
+  /** The card that was just added and is still open. Escape takes it back while it is untouched. */
+  readonly addedId: RefObject<string | undefined>;
   /** An open card stays at its place, also if others move or delete it. */
   open(card: { id: string; place: string } | undefined): void;
   move(card: Card, day: number, index: number): Promise<void>;
@@ -71,6 +73,13 @@ export const CardView = memo((props: Props) => {
     actions.open(undefined);
     focusTitle();
   };
+  const cancel = ({ currentTarget }: KeyboardEvent) => {
+    if (actions.addedId.current !== id || card.updatedBy !== board.store.me) return close();
+    currentTarget.closest('.day')?.querySelector<HTMLElement>('.add')?.focus();
+    actions.open(undefined);
+    void board.cards.delete(id);
+  };
+  const touch = () => (actions.addedId.current = undefined);
   const states = {
     open: isOpen,
     conflict: conflicts.title ?? conflicts.cover,
@@ -87,7 +96,11 @@ export const CardView = memo((props: Props) => {
       style={usePerson(heldBy ?? '').style}
       data-card={id}
       aria-label={title}
-      onKeyDown={({ key }) => key === 'Escape' && isOpen && close()}
+      onKeyDown={(event) => event.key === 'Escape' && isOpen && cancel(event)}
+      onInput={touch}
+      onPaste={touch}
+      onClick={touch}
+      onPointerDown={touch}
       {...cursorHandlers(board, id)}
     >
       {typeof card.cover === 'string' ? <Cover name={card.cover} /> : <Photo file={card.cover} />}

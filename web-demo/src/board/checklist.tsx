@@ -21,7 +21,7 @@ export function Checklist({ card, items, isEditing }: { card: string; items: rea
               type="button"
               className="icon small"
               aria-label={`Remove “${text}”`}
-              onClick={() => board.items.delete(id)}
+              onClick={() => board.removeItem(card, id)}
             >
               <X />
             </button>

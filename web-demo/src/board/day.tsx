@@ -54,7 +54,9 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
     // The new card goes to the end of the day, so all before it have to be shown.
     const all = stored.length >= limit ? await showUpTo((view.total ?? limit) + 1) : stored;
     const place = placeBetween(day, all.at(-1)?.place);
-    actions.open({ id: board.cards.insert({ place }).id, place });
+    const { id } = board.cards.insert({ place });
+    actions.open({ id, place });
+    actions.addedId.current = id;
   };
   return (
     <div ref={ref} className={isShown ? 'day shown' : 'day'} data-day={DAYS[day]}>

@@ -34,6 +34,7 @@ export function Days({ partner }: { partner: string | undefined }) {
   const [news, dismissNews] = useNews();
   const remoteDrag = useRemoteDrag();
   const focusId = useRef<string>(undefined);
+  const addedId = useRef<string>(undefined);
 
   const reveal = ({ id, place }: Drag) => {
     showDay(dayOf(place));
@@ -71,9 +72,14 @@ export function Days({ partner }: { partner: string | undefined }) {
   const actions = useMemo<CardActions>(
     () => ({
       focusId,
-      open: setOpen,
+      addedId,
+      open(card) {
+        addedId.current = undefined;
+        setOpen(card);
+      },
       async move({ id, title }, day, index) {
         if (!DAYS[day]) return;
+        addedId.current = undefined;
         focusId.current = id;
         showDay(day);
         const moved = await board.move(id, day, index);

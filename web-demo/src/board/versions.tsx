@@ -19,7 +19,7 @@ const wordsOf = (text: string) => text.slice(0, TITLE_CHARS_MAX).trim().split(/\
 
 /** Returns the words of both texts, and those that they share only once. */
 const combine = (one: string, other: string) =>
-  diffArrays(wordsOf(one), wordsOf(other))
+  diffArrays(wordsOf(one), wordsOf(other), { comparator: (a, b) => a.toLowerCase() === b.toLowerCase() })
     .flatMap(({ value }) => value)
     .join(' ');
 

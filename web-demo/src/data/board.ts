@@ -16,8 +16,8 @@ const Card = z.object({
   tags: z.set(z.string()),
   likes: z.int(),
   deletedBy: z.string(),
-  /** Makes a new item a change of its card, so that nobody undoes the card from under it. */
-  itemsAdded: z.int(),
+  /** Makes a new or removed item a change of its card, for undo, the news and the mark of unsent. */
+  listEdits: z.int(),
 });
 const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: OrderKey });
 const Person = z.object({ name: z.string(), colour: z.int() });
@@ -25,7 +25,7 @@ const Person = z.object({ name: z.string(), colour: z.int() });
 const collections = {
   trips: defineCollection(Trip),
   cards: defineCollection(Card, {
-    defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '', itemsAdded: 0 },
+    defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '', listEdits: 0 },
     docs: { note: yjs },
     history: { fields: ['title', 'place', 'tags', 'deletedBy'], ttl: 30 * 24 * 60 * 60_000 },
   }),
@@ -87,10 +87,14 @@ export class Board {
   /** Gives this device a person, unless it has one: by default, the next free name and colour. */
   async introduce(person?: { name?: string; colour: number }) {
     const colour = person?.colour ?? Math.max(2, await this.people.count());
-    const known = this.store.members.get(this.store.me)?.name;
-    const name = known ?? person?.name ?? (NAMES[colour % NAMES.length] as string);
-    if (known === undefined) await this.store.members.setName(name);
-    await this.people.insertMany([{ id: this.store.me, name, colour }], { ifMissing: true, undoable: false });
+    const { members, me } = this.store;
+    const known = members.get(me)?.name;
+    const taken = new Set(members.current.map(({ name }) => name));
+    const free = [...NAMES.slice(colour), ...NAMES].find((name) => !taken.has(name));
+    const name = known ?? person?.name ?? free ?? `Guest ${members.current.length}`;
+    if (known === undefined) await members.setName(name);
+    if (!canEdit(this.store)) return;
+    await this.people.insertMany([{ id: me, name, colour }], { ifMissing: true, undoable: false });
   }
 
   /** Changes the own name. The row has a copy, for the time after the membership. */
@@ -124,8 +128,12 @@ export class Board {
     const order = between(this.itemsOf(card).current.at(-1)?.order);
     return Promise.all([
       this.items.insert({ card, text, order }),
-      this.cards.update(card, { itemsAdded: increment(1) }),
+      this.cards.update(card, { listEdits: increment(1) }),
     ]);
+  }
+
+  removeItem(card: string, id: string) {
+    return Promise.all([this.items.delete(id), this.cards.update(card, { listEdits: increment(1) })]);
   }
 
   /** Resolves a conflict with a card for each title. The first keeps the likes and the note. */

@@ -19,6 +19,7 @@ type Kind = keyof typeof KINDS;
 /** @param page the address of this page for other devices */
 export function Invite({ page }: { page: string | undefined }) {
   const { store } = useBoard();
+  const [isOpen, setOpen] = useState(false);
   const [kind, setKind] = useState<Kind>();
   const [links, setLinks] = useState<Partial<Record<Kind, string>>>({});
   const [problem, setProblem] = useState('');
@@ -33,18 +34,25 @@ export function Invite({ page }: { page: string | undefined }) {
     }
     setKind(kind);
   };
+  const open = () => {
+    setOpen(true);
+    // An admin chooses first, because each link stays valid for days.
+    if (!isAdmin) void show('Can edit');
+  };
   const close = () => {
+    setOpen(false);
     setKind(undefined);
+    setProblem('');
     // A link may be ended before the dialog is opened again.
     setLinks({});
   };
   const link = kind && links[kind];
   return (
     <>
-      <button type="button" className="button primary" onClick={() => show('Can edit')}>
+      <button type="button" className="button primary" onClick={open}>
         <QrCode /> Invite
       </button>
-      {kind && (
+      {isOpen && (
         <Dialog title="Invite somebody" onClose={close}>
           {store.status.relays.length === 0 ? (
             <p>
@@ -62,10 +70,11 @@ export function Invite({ page }: { page: string | undefined }) {
                   ))}
                 </fieldset>
               )}
+              {isAdmin && !kind && <p>Choose what the people with your link may do.</p>}
               {link ? (
                 <Link key={link} link={link} text={isAdmin ? KINDS[kind][1] : 'This is the link that you came by.'} />
               ) : (
-                <p role="alert">{problem}</p>
+                problem && <p role="alert">{problem}</p>
               )}
             </>
           )}

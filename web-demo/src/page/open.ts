@@ -88,7 +88,8 @@ export async function openBoard(
     else await fill();
   } else {
     const introduce = async () => {
-      if (!canEdit(store)) return;
+      // A visitor by a public link is no member.
+      if (!store.members.get(store.me) || !(canEdit(store) || store.status.access === 'reader')) return;
       store.removeEventListener('status', introduce);
       // Which name is free is known after the first sync.
       await store.synced();
@@ -107,15 +108,21 @@ export async function openBoard(
 export async function openSecondReplica({ store }: Board): Promise<Board> {
   const name = phoneNameOf(store.id);
   const isStored = (await GossipStore.list()).some((stored) => stored.name === name);
-  const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
+  const hasJoined = isStored && load('phone', '') !== '';
   const board = new Board(
-    await (isMember
+    await (hasJoined
       ? GossipStore.open(name, { schema, relays: [] })
       : GossipStore.join(await store.link({ uses: 1, withoutRelays: true }), { name, schema, relays: [] })),
   );
   save('phone', board.store.me);
-  if (!isMember) await board.introduce({ colour: 1 });
+  if (!hasJoined) await board.introduce({ colour: 1 });
   return board;
+}
+
+/** Lets the second replica join again after its removal. */
+export function inviteSecondReplica(): void {
+  save('phone', '');
+  location.reload();
 }
 
 /** Returns whether a link leads to a board that this device has, and the account has not. */

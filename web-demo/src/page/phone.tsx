@@ -9,7 +9,7 @@ import { Delivery } from '../board/delivery.js';
 import { ProblemBanner, WhereaboutsLine } from '../board/status.js';
 import { useTripTitle } from '../board/trip-title.js';
 import type { Board } from '../data/board.js';
-import { openSecondReplica } from './open.js';
+import { inviteSecondReplica, openSecondReplica } from './open.js';
 import { showError } from './toasts.js';
 
 let opening: Promise<Replica> | undefined;
@@ -86,7 +86,14 @@ export function Phone({ phone }: { phone: Replica | undefined }) {
 
 function FlightMode() {
   const { store } = useBoard();
-  const isOn = useStatus(store).disconnected === true;
+  const { disconnected: isOn = false, access } = useStatus(store);
+  if (access === 'removed') {
+    return (
+      <button type="button" className="button" onClick={inviteSecondReplica}>
+        Invite Ben again
+      </button>
+    );
+  }
   const toggle = () => (isOn ? store.reconnect() : store.disconnect());
   return (
     <button type="button" role="switch" aria-checked={isOn} className="flight-mode" onClick={toggle}>

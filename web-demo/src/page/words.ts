@@ -168,7 +168,7 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     return { kind: 'waiting', title: 'Some changes are held back.', text: 'They appear when their author is online.' };
   }
   if (status.network === 'mailbox') {
-    return { kind: 'waiting', title: 'This network blocks live connections.', text: 'Changes take some seconds.' };
+    return { kind: 'waiting', title: 'There is no live connection now.', text: 'Changes take some seconds.' };
   }
   if (relays.some(({ clockAheadMs }) => clockAheadMs !== undefined)) {
     return { kind: 'waiting', title: 'The clock of this device may be wrong.', text: 'Times may be shown wrongly.' };

@@ -29,7 +29,13 @@ test('boards follow a person to a second device, survive a lock-out, and return 
   await test.step('the board moves into a new account', async () => {
     await laptop.phone.root.getByRole('switch', { name: 'Flight mode' }).click();
     await laptop.phone.rename('Tile museum', 'Tiles in flight');
+    await laptop.phone.button('Tiles in flight').click();
+    const photo = { name: 'photo.png', mimeType: 'image/png', buffer: await laptop.root.locator('h1').screenshot() };
+    await laptop.phone.openCard.locator('input[type=file]').setInputFiles(photo);
+    await expect(laptop.phone.openCard.locator('img[src^="blob:"]')).toBeVisible();
+    await laptop.phone.button('Done').click();
     phrase = await keepBoards(laptop, 'Your passkey is ready');
+    await expect(laptop.page.locator('[data-card=tiles] img[src^="blob:"]')).toHaveCount(1);
     await expect(laptop.page.locator('[data-card]', { hasText: 'Tiles in flight' })).toHaveCount(1);
     expect(requests.filter((url) => ACCOUNT_CODE.test(url))).not.toEqual([]);
     await expect(boardsOf(laptop)).toHaveText([/Porto.*Owner/]);
@@ -101,7 +107,7 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     const inspector = phone.page.getByRole('complementary', { name: 'GossipStore inspector' });
     await inspector.getByRole('button', { name: 'Account' }).click();
     await expect(inspector).toContainText('Another device has signed this one out');
-    await expect(inspector.getByRole('row', { name: /^(Status signed-out|Name Ada)$/ })).toHaveCount(2);
+    await expect(inspector.getByRole('row', { name: 'Status signed-out' })).toHaveCount(1);
     await expect(inspector.getByRole('row', { name: /^board .*no (no|yes)$/ })).toHaveCount(2);
     await review(phone, 'inspector', 'gossipstore-inspector');
     await phone.page.keyboard.press('Escape');
@@ -168,7 +174,7 @@ test('without a fitting passkey, a guest keeps a board by the phrase alone', { t
   await expect(dialogOf(laptop)).not.toContainText('Only on this device');
   await dialogOf(laptop).getByRole('link', { name: 'Porto' }).click();
   await expect(laptop.page).toHaveTitle(/^Porto/);
-  await expect.poll(() => ownNameOf(laptop)).toBe('Cleo');
+  await expect.poll(() => ownNameOf(laptop)).toBe('Ada');
 
   // After a lock-out, a new device cannot tell which of two own boards the plain address means.
   await laptop.button('My boards').click();

@@ -8,6 +8,7 @@ test('the QR code is a link for a week, which works through the mailbox alone', 
   const ada = await visit();
   await ada.rename('Pack', 'Pack light');
   await ada.button('Invite').click();
+  await ada.button('Can edit').click();
   const qr = await ada.page.getByRole('img', { name: /QR code/ }).screenshot();
   const { pixels, width, height } = await ada.page.evaluate(
     async (bytes) => {

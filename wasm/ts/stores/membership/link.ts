@@ -105,7 +105,9 @@ function reloadOnNewLink(): void {
   isFollowingAddress = true;
   globalThis.addEventListener?.('hashchange', ({ oldURL, newURL }) => {
     const isNew = (read: (url: string) => string | undefined) => ![undefined, read(oldURL)].includes(read(newURL));
-    if (isNew((url) => readField(url, INVITATION_FIELD)) || isNew(readName)) location.reload();
+    // Back has led to the visitor's own store. A route or an anchor would leave a fragment.
+    const isOwn = readName(oldURL) !== undefined && !newURL.includes('#');
+    if (isNew((url) => readField(url, INVITATION_FIELD)) || isNew(readName) || isOwn) location.reload();
   });
 }
 

@@ -155,7 +155,7 @@ export class Members implements View<readonly Member[]> {
 
   /**
    * Returns the member behind a `by` or an `updatedBy`. One that was removed keeps its name, and
-   * has the role `'removed'`.
+   * has the role `'removed'`, except on its own devices.
    */
   get(id: string | undefined): Member | undefined {
     const member = this.#byId.get(id as string) ?? this.#formerById.get(id as string);
