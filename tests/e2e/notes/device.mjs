@@ -94,7 +94,7 @@ export class Device {
 /** Runs in the page. */
 function readTexts(selector) {
   return Array.from(document.querySelectorAll(selector), (element) =>
-    element.matches('input, select') ? element.value : element.textContent.trim(),
+    element.matches('input, select, textarea') ? element.value : element.textContent.trim(),
   );
 }
 
@@ -102,7 +102,7 @@ function readTexts(selector) {
 function markControl(name) {
   document.querySelector('[data-target]')?.removeAttribute('data-target');
   const root = [...document.querySelectorAll('dialog')].at(-1) ?? document.querySelector('#app');
-  const controls = [...root.querySelectorAll('a, button, summary, input, select, [contenteditable=true]')];
+  const controls = [...root.querySelectorAll('a, button, summary, input, select, textarea, [contenteditable=true]')];
   const nameOf = (control) =>
     control.ariaLabel ?? (control.labels?.[0] ?? control.querySelector('b') ?? control).textContent.trim();
   // A device that catches up may pass a state in which a note is in the closed trash.

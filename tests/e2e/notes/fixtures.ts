@@ -11,7 +11,7 @@ interface Fixtures {
   open(name: string, options?: BrowserContextOptions): Promise<Device>;
 }
 
-const EXPECTED_ERRORS = [RELAY_NOT_REACHED, PEER_LEFT_EARLY, /this member was removed/];
+const EXPECTED_ERRORS = [RELAY_NOT_REACHED, PEER_LEFT_EARLY, /this member was removed/, /is no photo/];
 
 export const test = base.extend<Fixtures>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.

@@ -121,7 +121,7 @@ export class Story {
     await phone.driver.goto(deployment.url);
     await phone.press('Soup A stolen');
     await phone.shows(BANNER, 'This device was locked out, and no longer syncs.');
-    await phone.shows(STATUS, 'Not syncing. Sign in again.');
+    await phone.shows(STATUS, expect.stringContaining('Not syncing. Sign in again.'));
     await this.inspect(phone);
     await this.#write(ben, ' Safe.');
     await this.#expectNote(ada);
@@ -183,7 +183,7 @@ export class Story {
     await ada.shows('li:not([aria-busy]) select', 'reader');
     await ada.press('Remove Ben', 'Remove');
     await ada.shows('[aria-label=Members] b', 'Ada');
-    await ben.shows(STATUS, 'You were removed. Ask for a new link.');
+    await ben.shows(STATUS, expect.stringContaining('You were removed. Ask for a new link.'));
 
     await ada.press('Create link');
     await ben.driver.goto(await ada.read('dialog input'));

@@ -204,3 +204,26 @@ test('a note that is deleted forever during an edit can be recovered @gate', asy
   await ada.shows('.ql-editor', expect.stringContaining('only here'));
   for (const device of [will, ada]) await device.shows('.list .banner');
 });
+
+test('an account is renamed, a long title wraps, and a text is no photo @gate', async ({ deployment, open }) => {
+  const ada = await open('Ada', SMALL_PHONE);
+  const page: Page = ada.driver.tab();
+  await ada.signUp(deployment.url);
+  await ada.type('Title', ' to a title that is far too long for one line');
+  expect(await page.locator('.title').evaluate((title) => title.scrollHeight - title.clientHeight)).toBeLessThan(4);
+  for (const text of ['', 'a text']) {
+    const file = { name: `${text.length}.png`, mimeType: 'image/png', buffer: Buffer.from(text) };
+    await page.getByLabel('Add photos').setInputFiles(file);
+    await ada.shows('.toast .problem', `“${file.name}” is no photo.`);
+  }
+  await review(ada, 'long-title');
+  await ada.press('Dismiss', 'Back to the list');
+  await page.getByLabel('Search all notes').fill('far too lo');
+  await expect(page.locator('.list')).toContainText('Welcome to a title');
+  await review(ada, 'search');
+  await ada.press('Account of Ada');
+  await ada.type('Your name', ' L.');
+  await review(ada, 'account');
+  await ada.press('Rename');
+  await expect(page.getByLabel('Account of Ada L.')).toBeVisible();
+});

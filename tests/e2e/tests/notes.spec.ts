@@ -6,6 +6,9 @@ import { test } from '../notes/fixtures.ts';
 import { Story } from '../notes/story.mjs';
 import { chromiumOnly, expect } from '../world.ts';
 
+/** The smallest GIF. */
+const PIXEL = [...Buffer.from('R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7', 'base64')];
+
 test('two people share a notebook, edit it offline, and restore a deleted note', async ({ deployment, open }) => {
   const story = new Story(deployment, await open('Ada'), await open('Ben'));
   await story.share();
@@ -101,13 +104,13 @@ test.describe(() => {
     const ben = await open('Ben');
     await new Story(deployment, ada, ben).share();
     await ada.append('\n');
-    await ada.driver.run(() => {
+    await ada.driver.run((pixel) => {
       const [html, photo] = [new DataTransfer(), new DataTransfer()];
       html.setData('text/html', '<table><th>A<th>B</table><p><s>9</s> 10<sup>2</sup><img alt=map><script>x</script>');
-      photo.items.add(new File(['pixels'], 'pasted', { type: 'image/png' }));
+      photo.items.add(new File([Uint8Array.from(pixel)], 'pasted', { type: 'image/png' }));
       for (const clipboardData of [html, photo])
         document.activeElement?.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
-    });
+    }, PIXEL);
     await ben.shows('.ql-editor > *', 'Leeks.', 'A', 'B', '9 102[map]');
     await ben.shows('.ql-editor :is(s, sup)', '9', '2');
     await ben.shows('.photos [alt=pasted]', '');
@@ -119,14 +122,14 @@ test.describe(() => {
     await ada.shows('.title', 'Welcome');
     const mayClose = () => dispatchEvent(new Event('beforeunload', { cancelable: true }));
     await ada.expectResult(mayClose).toBe(true);
-    const mayCloseAtOnce = await ada.driver.run(() => {
+    const mayCloseAtOnce = await ada.driver.run((pixel) => {
       const chosen = new DataTransfer();
-      chosen.items.add(new File(['pixels'], 'photo'));
+      chosen.items.add(new File([Uint8Array.from(pixel)], 'photo'));
       const input = document.querySelector('[type=file]') as HTMLInputElement;
       input.files = chosen.files;
       input.dispatchEvent(new Event('change', { bubbles: true }));
       return dispatchEvent(new Event('beforeunload', { cancelable: true }));
-    });
+    }, PIXEL);
     expect(mayCloseAtOnce).toBe(false);
     await ada.expectResult(mayClose).toBe(true);
     await ada.driver.reload();

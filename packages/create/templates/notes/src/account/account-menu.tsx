@@ -1,7 +1,7 @@
 import type { Account } from '@gossipstore/core/account';
 import { Avatar } from '../ui/avatar';
 import { DialogButton } from '../ui/dialog';
-import { Form } from '../ui/form';
+import { Field, Form } from '../ui/form';
 import { hrefOf } from '../ui/route';
 import { AddDevice } from './add-device';
 import { LockOut } from './lock-out';
@@ -19,8 +19,11 @@ export function AccountMenu({ account }: { account: Account }) {
       label={label}
       heading="Your account"
     >
-      {() => (
+      {(close) => (
         <>
+          <Form submit="Rename" tone="plain" onSubmit={({ name }) => account.setName(name).then(close)}>
+            <Field label="Your name" name="name" defaultValue={account.name} maxLength={32} />
+          </Form>
           <DialogButton label="Add a device" heading="Add a device">
             {() => <AddDevice account={account} />}
           </DialogButton>

@@ -45,7 +45,10 @@ export function LockOut({ account, resume }: { account: Account; resume?: boolea
       onSubmit={({ phrase }, isForced) => lockOut(phrase, isForced)}
       force={{ after: 'MailboxUnreachable', label: 'Go on without the silent relays' }}
     >
-      <p>Your other devices stop syncing until you enter the phrase there. They keep the notes that they have.</p>
+      <p>
+        Your other devices stop syncing until you enter the phrase there. They keep the notes that they have. Links that
+        you have sent and nobody has used yet end, too.
+      </p>
       <PhraseField />
       {list('Your other devices can still use these notebooks:', result?.failed)}
     </Form>

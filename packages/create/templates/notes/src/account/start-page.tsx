@@ -4,6 +4,7 @@ import { accountOptions } from '../data/account';
 import cover from '../note/welcome.webp';
 import { Field, Form, PhraseField } from '../ui/form';
 import { InvitationText } from '../ui/invitation';
+import { Failure } from '../ui/problem';
 import { useRoute } from '../ui/route';
 
 export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void }) {
@@ -20,16 +21,14 @@ export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void 
     await Account.signIn({ ...accountOptions, phrase });
   }
 
+  if (!accountOptions.relays) {
+    return <Failure error="This app has found no relay. Reload when you are online, or set one as its README says." />;
+  }
   return (
     <main className="sheet stack">
       <img className="cover" src={cover} alt="" />
       <h1>{invitation ? <InvitationText {...invitation} /> : 'Notes that stay yours'}</h1>
       <p>Write alone or together, online or not. You need no email address, and no server can read your notes.</p>
-      {!accountOptions.relays && (
-        <p className="problem">
-          This app has found no relay. Reload when you are online, or set one as its README says.
-        </p>
-      )}
       {isNew ? (
         <Form key="new" submit="Create account" onSubmit={({ name }) => signUp(name)}>
           <Field label="Your name" name="name" autoComplete="given-name" maxLength={32} />

@@ -30,7 +30,9 @@ export const searchIn = (notebook: Notebook, search: string) =>
 
 export const photosOf = (notebook: Notebook, note: string) => notebook.collection('photos').view({ where: { note } });
 
-export const nameOf = (notebook: Notebook, member: string) => notebook.members.get(member)?.name ?? 'Somebody';
+/** A removed or locked-out device no longer knows the name of its own member. */
+export const nameOf = ({ members, me }: Notebook, member: string) =>
+  members.get(member)?.name ?? (member === me ? 'You' : 'Somebody');
 
 /** Returns the text of a new note. Without a last line break, each editor would add its own. */
 export function newBody(delta: object[] = [{ insert: '\n' }]): Doc {

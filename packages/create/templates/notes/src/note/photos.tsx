@@ -16,11 +16,20 @@ interface Props {
 
 export function useAddPhotos({ notebook, note }: Props) {
   const [isSaving, startSaving] = useTransition();
+  async function addPhoto(file: File) {
+    const image = await createImageBitmap(file).catch(() => Promise.reject(`“${file.name}” is no photo.`));
+    image.close();
+    await notebook.collection('photos').insert({ note, file });
+  }
   function addPhotos(files: Iterable<File>) {
-    for (const file of files) {
-      const inserted = notebook.collection('photos').insert({ note, file });
-      startSaving(() => inserted.then(() => {}, reportError));
-    }
+    const chosen = [...files];
+    // The notebook does not know of a photo while that is being checked.
+    const warn = (event: Event) => event.preventDefault();
+    addEventListener('beforeunload', warn);
+    startSaving(async () => {
+      for (const file of chosen) await addPhoto(file).catch(reportError);
+      removeEventListener('beforeunload', warn);
+    });
   }
   return { isSaving, addPhotos };
 }

@@ -3,7 +3,7 @@ import type { KeyboardEvent } from 'react';
 import { type Note, type Notebook, nameOf } from '../data/notebook';
 
 /** A new note begins with its title. */
-function focusIfEmpty(input: HTMLInputElement | null) {
+function focusIfEmpty(input: HTMLTextAreaElement | null) {
   if (input?.value === '') input.focus();
 }
 
@@ -19,7 +19,8 @@ export function Title({ notebook, note, isEditable }: { notebook: Notebook; note
   const field = useField(notes, note, 'title');
   return (
     <>
-      <input
+      <textarea
+        rows={1}
         className="title"
         aria-label="Title"
         placeholder="Untitled"
@@ -27,6 +28,7 @@ export function Title({ notebook, note, isEditable }: { notebook: Notebook; note
         ref={focusIfEmpty}
         onKeyDown={moveToText}
         {...field}
+        onChange={({ target }) => field.onChange({ target: { value: target.value.replaceAll('\n', ' ') } })}
       />
       {isEditable && note.conflicts.title && (
         <div className="banner conflict">

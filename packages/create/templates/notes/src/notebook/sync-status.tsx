@@ -34,7 +34,7 @@ export function SyncStatus({ notebook }: { notebook: Notebook }) {
 
 function describe(status: Status): [LucideIcon, string, tone?: 'warning'] {
   const { access, sync, network, storage, outdated, mailboxes } = status;
-  const rejected = status.pending > 0 ? ' Your last changes are only on this device.' : '';
+  const rejected = status.pending > 0 ? ' Your last changes may be only on this device.' : '';
   if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access] + rejected, 'warning'];
   if (outdated) return [TriangleAlert, 'There is a newer version. Reload this tab.', 'warning'];
   if (storage.problem) return [TriangleAlert, 'Cannot save here. Trying again…', 'warning'];
