@@ -1,4 +1,4 @@
-// The messages that all examples show.
+// What all examples share: their messages, the person's name and the start without a network.
 import type { GossipStore } from '@gossipstore/core';
 
 /** Shows why a store did not open, such as a link that is cut off. */
@@ -22,6 +22,27 @@ export async function copyLink(store: Pick<GossipStore, 'link'>, button: EventTa
   if (!(button instanceof HTMLElement)) return;
   button.classList.add('copied');
   setTimeout(() => button.classList.remove('copied'), 2_000);
+}
+
+/** Keeps the text of a field for the next load of this tab. */
+export function remember(input: HTMLInputElement): HTMLInputElement {
+  // The two frames of the gallery share one storage.
+  const key = `${input.id} ${location.href}`;
+  input.value = sessionStorage.getItem(key) ?? input.value;
+  input.addEventListener('input', () => sessionStorage.setItem(key, input.value));
+  return input;
+}
+
+/** Lets the page open offline: gives the service worker the files that were loaded before it ran. */
+export async function keepPage(): Promise<void> {
+  const workers = navigator.serviceWorker;
+  if (import.meta.env.DEV || !workers) return;
+  const { installing, active } = await workers.register('../sw.js');
+  const urlsToCache = [
+    location.href.replace(/#.*/, ''),
+    ...performance.getEntriesByType('resource').map(({ name }) => name),
+  ];
+  (active ?? installing)?.postMessage({ type: 'CACHE_URLS', payload: { urlsToCache } });
 }
 
 function message(role: string, textContent: string): HTMLElement {

@@ -1,5 +1,5 @@
 import type { GossipStore } from '@gossipstore/core';
-import { showArrival } from './page.js';
+import { keepPage, showArrival } from './page.js';
 
 /** The first contents of a store: rows by their collections, and plain keys. */
 interface Sample {
@@ -14,6 +14,7 @@ interface Sample {
 // biome-ignore lint/suspicious/noExplicitAny: each example has another schema
 export async function seed(store: GossipStore<any>, { rows, keys }: Sample): Promise<void> {
   document.body.inert = false;
+  keepPage().catch(console.warn);
   // An invited device only seems empty: it gets the sample from the others.
   if (!store.status.arrived) return showArrival(store);
   // Of two tabs that start together, the transaction lets only one write.

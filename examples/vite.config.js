@@ -2,6 +2,7 @@ import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { preloadEngine } from '@gossipstore/core/vite';
 import { defineConfig } from 'vite';
+import { VitePWA } from 'vite-plugin-pwa';
 import { securityPolicy } from '../scripts/security-policy.mjs';
 
 const HERE = import.meta.dirname;
@@ -20,9 +21,36 @@ const excalidrawFonts = {
   },
 };
 
+// It keeps only the files of the examples that were opened, because the whiteboard is large.
+const serviceWorker = VitePWA({
+  manifest: false,
+  injectRegister: false,
+  workbox: {
+    globPatterns: [],
+    navigateFallback: null,
+    cleanupOutdatedCaches: false,
+    inlineWorkboxRuntime: true,
+    skipWaiting: true,
+    clientsClaim: true,
+    runtimeCaching: [
+      {
+        urlPattern: ({ sameOrigin }) => sameOrigin,
+        handler: 'NetworkFirst',
+        options: {
+          cacheName: 'examples',
+          expiration: { maxEntries: 300 },
+          matchOptions: { ignoreVary: true },
+          // The fragment may be an invitation.
+          plugins: [{ cacheKeyWillBeUsed: async ({ request }) => request.url.split('#')[0] }],
+        },
+      },
+    ],
+  },
+});
+
 export default defineConfig({
   base: './',
-  plugins: [excalidrawFonts, preloadEngine({ compress: false }), securityPolicy],
+  plugins: [excalidrawFonts, preloadEngine({ compress: false }), securityPolicy, serviceWorker],
   build: {
     target: 'es2022',
     chunkSizeWarningLimit: 5_000,

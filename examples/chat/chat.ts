@@ -1,6 +1,6 @@
 // A chat with presence: it lists the people online, and marks those that are typing.
 import { defineSchema, GossipStore, typed } from '@gossipstore/core';
-import { copyLink, showFailure } from '../page.js';
+import { copyLink, remember, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
@@ -12,11 +12,11 @@ interface Me {
 }
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
-const name = element<HTMLInputElement>('name');
 const text = element<HTMLInputElement>('text');
 
 const schema = defineSchema({ presence: typed<Me>() });
 const store = await GossipStore.openLink(location, { name: 'chat', relays, schema }).catch(showFailure);
+const name = remember(element('name'));
 await seed(store, sample);
 const messages = store.collection<{ from: string; text: string }>('messages');
 

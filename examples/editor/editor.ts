@@ -6,16 +6,16 @@ import { yjs } from '@gossipstore/core/yjs';
 import { basicSetup, EditorView } from 'codemirror';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { UndoManager } from 'yjs';
-import { copyLink, showFailure } from '../page.js';
+import { copyLink, remember, showFailure } from '../page.js';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
 import { sample } from './sample.js';
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
-const name = element<HTMLInputElement>('name');
 
 const schema = defineSchema({ collections: { pages: defineCollection(typed<object>(), { docs: { body: yjs } }) } });
 const store = await GossipStore.openLink(location, { name: 'text', relays, schema }).catch(showFailure);
+const name = remember(element('name'));
 await seed(store, sample);
 const pages = store.collection('pages');
 await pages.insert({ id: 'main' }, { ifMissing: true });

@@ -25,11 +25,12 @@ function Poll() {
     <>
       <button onClick={({ target }) => copyLink(store, target)}>Copy link</button>
       <h1>
-        <input
+        <textarea
+          rows={1}
           aria-label="Question"
           placeholder="Question"
           value={question}
-          onChange={({ target }) => store.set('question', target.value)}
+          onChange={({ target }) => store.set('question', target.value.replaceAll('\n', ''))}
         />
       </h1>
       <Versions question={question} />

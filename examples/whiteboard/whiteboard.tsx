@@ -23,7 +23,10 @@ function share(board: ExcalidrawImperativeAPI) {
     const ids = new Set(elements.map(({ id }) => id));
     const replaced = previous.filter(({ id }) => !ids.has(id));
     previous = [...elements];
-    if (replaced.length > 0) return board.updateScene({ elements: [...replaced, ...elements] });
+    if (replaced.length > 0) {
+      board.updateScene({ elements: [...replaced, ...elements] });
+      return board.scrollToContent();
+    }
     // A transaction, so that an arrow and its shape change together. It sends only the differences.
     void store.transaction((tx) => {
       for (const { version, versionNonce, updated, ...fields } of elements) {

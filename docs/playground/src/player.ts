@@ -87,6 +87,8 @@ export class Player {
   act(actions: readonly Action[]): Promise<void> {
     return this.#inTurn(async () => {
       for (const action of actions) await this.world.act(action);
+      const changesLinks = actions.some(([kind]) => kind === 'cut' || kind === 'mend');
+      if (changesLinks && this.step > 0) this.outcome = 'You have changed the links. Watch the replicas, or go on.';
     });
   }
 

@@ -91,6 +91,11 @@ class Playground extends LitElement {
       await this.#open(script);
       await this.player?.next();
     };
+    const startOver = () => {
+      // The address may still have a copied scene.
+      if (this.hasAttribute('page')) history.replaceState(null, '', `#scene=${player.name}`);
+      return this.#open({ scene: player.name, layout: player.world.layout });
+    };
     return html`<div class="guide">
       ${this.hasAttribute('page') ? html`<h1>${scene.title}</h1>` : nothing}
       <p class="intro">${scene.intro}</p>
@@ -104,7 +109,7 @@ class Playground extends LitElement {
       </ol>
       <div class="outcome">
         <p role="status">${outcome ?? (step > 0 ? 'Watch the dots…' : nothing)}</p>
-        <button class="button primary" @click=${() => (next ? player.next() : this.#open({ scene: player.name, layout: player.world.layout }))}>
+        <button class="button primary" @click=${() => (next ? player.next() : startOver())}>
           ${next ? (step > 0 ? `Next: ${next.title.toLowerCase()}` : next.title) : 'Start over'}
         </button>
         ${beforeStep ? html`<button class="button" @click=${() => again(beforeStep)}>Repeat</button>` : nothing}

@@ -19,6 +19,22 @@ test('chat: messages arrive, and others see who is typing', { tag: '@gate' }, as
   for (const page of [ann, ben]) await expect(page.getByRole('listitem')).toHaveText(messages);
 });
 
+test('chat: a reload without a network keeps the page and the name', { tag: '@gate' }, async ({ openExample }) => {
+  const { ann } = await openExample('chat');
+  await ann.getByLabel('My name').fill('Ann');
+  const findMissing = async () => {
+    const loaded = performance.getEntriesByType('resource').map(({ name }) => name);
+    const kept = (await (await caches.open('examples')).keys()).map(({ url }) => url);
+    return [location.href, ...loaded].filter((url) => url.startsWith(location.origin) && !kept.includes(url));
+  };
+  await expect.poll(() => ann.evaluate(findMissing)).toEqual([]);
+  await ann.evaluate(() => navigator.serviceWorker.ready.then(() => {}));
+  await ann.context().setOffline(true);
+  await ann.reload();
+  await expect(ann.getByLabel('My name')).toHaveValue('Ann');
+  await expect(ann.getByRole('listitem').first()).toBeVisible();
+});
+
 test('poll: votes of two people add up', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('poll');
   await expect(ann.getByLabel('Question')).toHaveValue('What shall we eat?');

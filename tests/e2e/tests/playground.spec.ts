@@ -115,6 +115,24 @@ test('free play with the keyboard and held messages is repeated by its copied li
   expect((await drawn(copy))[0]?.room.toSorted()).toEqual(['<i>Ada', '<i>Dev']);
 });
 
+test('five values fit a card, and the guide follows the links that the visitor mends @gate', async ({ visit }) => {
+  const { page } = await visit({ path: 'playground/' });
+  for (let step = 0; step < 2; step += 1) await takeStep(page, playground(page));
+  await button(page, 'Mend all').click();
+  await expect(page.locator('.outcome')).toContainText('You have changed the links.');
+  await button(page, 'Hold messages').click();
+  for (const [index, person] of [...'ABCDE'].entries()) {
+    await page.locator(`[data-edit="${person} lunch"]`).click();
+    await page.keyboard.type(['pizza', 'ramen', 'sushi', 'salad', 'curry'][index] as string);
+    await page.keyboard.press('Enter');
+  }
+  await button(page, 'Hold messages').click();
+  const list = replica(page, 'Ada').locator('dl');
+  await expect(list.locator('[data-key=lunch] .value')).toHaveCount(5, { timeout: 30_000 });
+  await page.screenshot({ path: test.info().outputPath('five-values.png') });
+  expect(await list.evaluate((element) => element.scrollHeight - element.clientHeight)).toBe(0);
+});
+
 test('a damaged link starts the tour, and says so', async ({ visit }) => {
   const { page } = await visit({ path: 'playground/#script=%7B%22actions%22:[[0,[%22fill%22,%22A%22,1e9]]]%7D' });
   await expect(page.getByText('This link is incomplete')).toBeVisible();
