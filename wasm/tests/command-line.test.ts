@@ -23,7 +23,9 @@ const DOCUMENTS: Record<string, (doc: Y.Doc) => void> = {
     doc.getText().delete(18, 6);
   },
   formatted: (doc) =>
-    doc.getText().applyDelta([{ insert: 'a', attributes: { bold: true } }, { insert: { image: 'x' } }, { insert: 'b' }]),
+    doc
+      .getText()
+      .applyDelta([{ insert: 'a', attributes: { bold: true } }, { insert: { image: 'x' } }, { insert: 'b' }]),
   blocks: (doc) =>
     doc
       .getXmlFragment('default')

@@ -117,7 +117,9 @@ it('is stored for a view that the disk has answered, without a write or a close'
   await cardsOf(store).view(query).ready;
   const hasPage = ({ key, value }: { key: Uint8Array; value?: Uint8Array }) =>
     key.join() === '0,1' && !Buffer.from(value ?? []).includes('29999');
-  await expect.poll(() => batch.mock.calls.flat(2).some((write) => hasPage(write as never)), { timeout: 30_000 }).toBe(true);
+  await expect
+    .poll(() => batch.mock.calls.flat(2).some((write) => hasPage(write as never)), { timeout: 30_000 })
+    .toBe(true);
 });
 
 it('is kept with a view for each of many cards and a key that expires, until a shown row expires', {
