@@ -193,3 +193,14 @@ impl Options {
         self
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_has_up_to_8_kib() {
+        let is_taken = |bytes| Token::new(&"x".repeat(bytes), "").is_ok();
+        assert_eq!([8 * 1024, 8 * 1024 + 1].map(is_taken), [true, false]);
+    }
+}

@@ -1,6 +1,7 @@
 /** The limits of `docs/limits.md` that a call meets: each holds at its value, and not past it. */
 import { add, assign, defineCollection, defineSchema, type GossipStore, increment, typed } from '@gossipstore/core';
 import { expect, it } from 'vitest';
+import { skipTime } from './cards.js';
 import { member } from './store.js';
 
 const KIB = 1024;
@@ -49,9 +50,8 @@ const LIMITS: [name: string, limit: number, use: (store: GossipStore, size: numb
         tx.set('key', 1);
       }),
   ],
-  // Its encoding has three bytes more.
-  ['a presence', 4 * KIB - 3, (store, size) => store.presence.set(text(size))],
-  ['a token', 8 * KIB, (_, size) => member({ relays: ['ws://127.0.0.1:1'], token: text(size) })],
+  // Its encoding with the channel has ten bytes more.
+  ['a presence', 4 * KIB - 10, (store, size) => store.presence.set(text(size))],
   ['a value in `where`', KIB, (store, size) => store.collection('c').find({ where: { f: text(size) } })],
   ['a search', 1_000, async (_, size) => (await withDeclaration({ search: ['f0'] })).find({ search: text(size) })],
   ['the fields of a history', 32, (_, size) => withDeclaration({ history: names(size) })],
@@ -66,11 +66,10 @@ it.for(LIMITS)('%s has up to %i', { timeout: 60_000 }, async ([, limit, use]) =>
 
 it('undoes up to 100 steps', async () => {
   const store = await member();
-  const rows = store.collection<{ n: number }>('c');
-  await rows.insertMany([{ id: 'i', n: 0 }], { undoable: false });
-  for (let n = 1; n <= 101; n += 1) await rows.update('i', { n });
+  const rows = store.collection('c');
+  for (const id of names(101)) await rows.insert({ id }).then(() => skipTime());
   for (let step = 0; step < 101 && store.canUndo; step += 1) await store.undo();
-  expect(await rows.get('i')).toMatchObject({ n: 1 });
+  expect(await rows.find()).toMatchObject([{ id: 'f0' }]);
 });
 
 it('refuses a file above 8 GiB before it reads it', async () => {

@@ -118,7 +118,9 @@ it('is stored for a view that the disk has answered, without a write or a close'
   const hasPage = ({ key, value }: { key: Uint8Array; value?: Uint8Array }) =>
     key.join() === '0,1' && !Buffer.from(value ?? []).includes('29999');
   await expect
-    .poll(() => batch.mock.calls.flat(2).some((write) => hasPage(write as never)), { timeout: 30_000 })
+    .poll(() => batch.mock.calls.flatMap((call: unknown[]) => call[0]).some((write) => hasPage(write as never)), {
+      timeout: 30_000,
+    })
     .toBe(true);
 });
 

@@ -104,7 +104,7 @@ test.describe(() => {
     const ben = await open('Ben');
     await new Story(deployment, ada, ben).share();
     await ada.append('\n');
-    await ada.driver.run((pixel) => {
+    await ada.driver.run((pixel: number[]) => {
       const [html, photo] = [new DataTransfer(), new DataTransfer()];
       html.setData('text/html', '<table><th>A<th>B</table><p><s>9</s> 10<sup>2</sup><img alt=map><script>x</script>');
       photo.items.add(new File([Uint8Array.from(pixel)], 'pasted', { type: 'image/png' }));
@@ -122,7 +122,7 @@ test.describe(() => {
     await ada.shows('.title', 'Welcome');
     const mayClose = () => dispatchEvent(new Event('beforeunload', { cancelable: true }));
     await ada.expectResult(mayClose).toBe(true);
-    const mayCloseAtOnce = await ada.driver.run((pixel) => {
+    const mayCloseAtOnce = await ada.driver.run((pixel: number[]) => {
       const chosen = new DataTransfer();
       chosen.items.add(new File([Uint8Array.from(pixel)], 'photo'));
       const input = document.querySelector('[type=file]') as HTMLInputElement;
