@@ -51,6 +51,8 @@ fn a_removed_item_does_not_return_with_a_hidden_seed() {
 #[test]
 fn a_seed_shows_where_an_outdated_delete_has_left_only_a_pruned_insert() {
     World::run(365_838_267, Pruning::AtOnce).unwrap();
+    // An equal value of another insert was replaced.
+    World::run(1_331_018_724, Pruning::AtOnce).unwrap();
 }
 
 #[test]

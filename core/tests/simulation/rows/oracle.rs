@@ -130,9 +130,13 @@ impl<'a> Oracle<'a> {
     fn writes(&self, field: &str) -> Vec<Written<'a>> {
         let sets = self.live_sets(field);
         let has_initial = |call: &Call| matches!(call.kind, Kind::Insert(_)) && whole_of(call, field).is_some();
-        // A replaced first value may be pruned. It hides nothing if its successor ends.
-        let may_be_pruned = |call: &Call| self.is_pruned && self.sets(field).any(|set| set.seen.contains(&call.number));
-        let hides = |call: &Call| has_initial(call) && !call.is_seed && !may_be_pruned(call);
+        let was_equal_replaced = |call: &Call| {
+            let is_equal = |other: &&&Call| has_initial(other) && whole_of(other, field) == whole_of(call, field);
+            let mut equals = self.calls.iter().filter(is_equal);
+            equals.any(|equal| self.sets(field).any(|set| set.seen.contains(&equal.number)))
+        };
+        // Such a first value may be pruned. It hides nothing if its successor ends.
+        let hides = |call: &Call| has_initial(call) && !call.is_seed && !(self.is_pruned && was_equal_replaced(call));
         let hides_seeds = !sets.is_empty() || self.live().any(hides);
         let written = self.live().filter_map(|call| {
             let value = whole_of(call, field)?;
@@ -140,15 +144,9 @@ impl<'a> Oracle<'a> {
                 Kind::Set(..) => (sets.iter().all(|set| set.number != call.number), false),
                 _ if call.is_seed => (hides_seeds, self.sets(field).next().is_some()),
                 _ => {
-                    let is_equal =
-                        |other: &&&Call| has_initial(other) && whole_of(other, field).as_ref() == Some(&value);
-                    let mut equals = self.calls.iter().filter(is_equal);
                     let is_replaced = sets.iter().any(|set| set.has_values && set.seen.contains(&call.number))
                         && self.keeps_markers();
-                    (
-                        is_replaced,
-                        equals.any(|equal| self.sets(field).any(|set| set.seen.contains(&equal.number))),
-                    )
+                    (is_replaced, was_equal_replaced(call))
                 }
             };
             (!is_replaced).then_some(Written {
