@@ -33,7 +33,7 @@ export function remember(input: HTMLInputElement): HTMLInputElement {
   return input;
 }
 
-/** Lets the page open offline: gives the service worker the files that were loaded before it ran. */
+/** Lets the page open offline: gives the service worker the files that it has missed. */
 export async function keepPage(): Promise<void> {
   const workers = navigator.serviceWorker;
   if (import.meta.env.DEV || !workers) return;

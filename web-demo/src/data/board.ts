@@ -16,7 +16,7 @@ const Card = z.object({
   tags: z.set(z.string()),
   likes: z.int(),
   deletedBy: z.string(),
-  /** Makes a new or removed item a change of its card, for undo, the news and the mark of unsent. */
+  /** Makes a new or removed item a change of its card, for undo, news and the unsent mark. */
   listEdits: z.int(),
 });
 const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: OrderKey });

@@ -1,4 +1,4 @@
-import { classOf } from '../../basics/built-in.js';
+import { classOf, isPlainObject } from '../../basics/built-in.js';
 import { FILES_ANYWHERE } from './format.js';
 import { fromBytes, toBytes, UnreadableValue } from './payload.js';
 
@@ -12,10 +12,10 @@ const ARRAY_LENGTH_MAX = 1_024;
  */
 export function snapshot<T>(value: T, depth = 0): T {
   if (typeof value !== 'object' || value === null) return value;
-  if (depth < DEPTH_MAX && Object.getPrototypeOf(value) === Object.prototype) {
-    const copy = { ...value };
+  if (depth < DEPTH_MAX && isPlainObject(value)) {
+    const copy: Record<string, unknown> = { ...value };
     for (const name in copy) if (typeof copy[name] === 'object') copy[name] = snapshot(copy[name], depth + 1);
-    return copy;
+    return copy as T;
   }
   if (depth < DEPTH_MAX && Array.isArray(value) && value.length <= ARRAY_LENGTH_MAX) {
     return value.map((item) => snapshot(item, depth + 1)) as T;

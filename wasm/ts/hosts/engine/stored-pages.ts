@@ -36,7 +36,7 @@ interface Base {
 }
 
 interface Patch {
-  /** The id of its base. Each layout of the records has another name for it, and ignores the rest. */
+  /** The id of its base. Each layout names it differently, and so ignores the others. */
   readonly baseId: number;
   /** The pages without rows that were read again. */
   readonly pages: Pages;
