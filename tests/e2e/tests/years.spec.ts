@@ -114,7 +114,8 @@ for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days witho
         await relay.stop();
       }
       await startLater(relay, fault.includes('91') ? 94 : 8);
-      await expect.poll(() => filesOf(relay).join()).not.toMatch(/[\da-f]{16}/);
+      // The listing fails if the relay deletes a folder meanwhile.
+      await expect(() => expect(filesOf(relay).join()).not.toMatch(/[\da-f]{16}/)).toPass({ timeout: 20_000 });
 
       expect(await visit(first, ({ status }) => status.mailboxes)).toMatchObject([{ state: 'saved' }]);
       for (const name of ['ben', 'ada', 'cat', 'ben', 'cat']) await visit(name, idOf);
