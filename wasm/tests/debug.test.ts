@@ -90,8 +90,8 @@ it('warns if it is imported after the other engine has started', async () => {
 
 it('refuses the file of another engine, names its own, and opens at the next attempt', async () => {
   const { page } = await visit('debug.js', 'index.js');
-  // A development package has one engine in both files. The last byte belongs to its mark.
-  const other = readFileSync(new URL('../dist/gossipstore_bg.wasm', import.meta.url));
+  // The last byte belongs to the engine's mark.
+  const other = readFileSync(new URL('../dist/gossipstore_debug.wasm', import.meta.url));
   other[other.length - 1] = '!'.charCodeAt(0);
   await page.route('**/*.wasm', (route) => route.fulfill({ body: other, contentType: 'application/wasm' }), {
     times: 1,
