@@ -188,7 +188,7 @@ export class Story {
     await ada.press('Create link');
     await ben.driver.goto(await ada.read('dialog input'));
     await ben.press('Join');
-    await ben.press('Dismiss', 'Soup A stolen');
+    await ben.press('Soup A stolen');
     await this.#expectNote(ben);
     await this.#write(ben, ' Back.');
     await this.#expectNote(ada);
