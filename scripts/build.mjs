@@ -115,7 +115,11 @@ function buildDocs() {
     ['docs', 'core/PROTOCOL.md', 'packages/create/templates/shared/src', SITE_POLICY],
     `${lastBuilt('package')} ${process.env.GOSSIPSTORE_BASE}`,
   );
-  return unlessBuilt('docs', sources, DOCS_DIST, () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']));
+  // With a limit it has a process group, so that Ctrl-C also reaches the programs that npm starts.
+  const options = { limitMs: 60 * 60_000 };
+  return unlessBuilt('docs', sources, DOCS_DIST, () =>
+    run('docs', 'npm', ['run', 'build', '--workspace', 'docs'], options),
+  );
 }
 
 async function buildSite(profile) {
