@@ -1,4 +1,4 @@
-// What all examples share: their messages, the person's name and the start without a network.
+// Helpers of all examples: their messages, the person's name and the offline start.
 import type { GossipStore } from '@gossipstore/core';
 
 /** Shows why a store did not open, such as a link that is cut off. */

@@ -51,8 +51,8 @@ export class Preview {
   start(): void {
     this.#phase = 'open';
     if (this.#pages && this.#store.revision === 0) this.#pages.save(this.#store);
-    // The disk may have answered these, and then they do not come again.
-    this.#hasNewRequest = [...this.#requests.values()].some((request) => !this.#pages?.has(request));
+    // A request that the disk has answered is not repeated after the load.
+    this.#hasNewRequest = this.#lacksRequest(this.#pages);
     if (this.#hasNewRequest) this.#rewriteWhenIdle();
   }
 
@@ -96,6 +96,10 @@ export class Preview {
     );
   }
 
+  #lacksRequest(pages: StoredPages | undefined): boolean {
+    return [...this.#requests.values()].some((request) => !pages?.has(request));
+  }
+
   #follow(isIdle: boolean): void {
     try {
       const keys = this.#store.previewChanges();
@@ -131,7 +135,7 @@ export class Preview {
       this.#phase = 'open';
       if (read.some(({ revision }) => revision !== store.revision)) return this.#rewriteWhenIdle();
       const stored = StoredPages.of(requests, read);
-      this.#hasNewRequest = [...this.#requests.values()].some((request) => !stored.has(request));
+      this.#hasNewRequest = this.#lacksRequest(stored);
       this.#save(stored);
     };
     if (!pages.some((page) => page instanceof Promise)) return void onRead(pages as AnyPage[]);
